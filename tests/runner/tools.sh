@@ -51,8 +51,8 @@ from_pypi() {
 # Debian 12 has no micromamba. PyPI has rattler, the conda project's library, which installs it from conda-forge.
 need_micromamba() {
   ! command -v micromamba >/dev/null || return 0
-  local rattler=$tools_cache/py-rattler-0.30.0 folder=$tools_cache/micromamba-2.9.0
-  from_pypi "$rattler" py-rattler==0.30.0 && install_once "$folder" env "RATTLER_CACHE_DIR=$rattler/cache" "$rattler/bin/python" -c '
+  local rattler=$tools_cache/py-rattler-0.30.2 folder=$tools_cache/micromamba-2.9.0
+  from_pypi "$rattler" py-rattler==0.30.2 && install_once "$folder" env "RATTLER_CACHE_DIR=$rattler/cache" "$rattler/bin/python" -c '
 import asyncio, sys, rattler
 packages = asyncio.run(rattler.solve(["conda-forge"], ["micromamba=2.9.0"], virtual_packages=rattler.VirtualPackage.detect()))
 asyncio.run(rattler.install(packages, sys.argv[1], show_progress=False))' "$folder/env" && put_on_path "$folder" micromamba
@@ -86,9 +86,9 @@ conda_tool() {
 # is_at_least MINIMUM VERSION
 is_at_least() { [ -n "$2" ] && printf '%s\n' "$1" "$2" | sort -CV; }
 
-# If a module asks for a later patch release, Go downloads that by itself.
+# The modules ask for Go 1.27, which conda-forge lacks. An earlier Go downloads it by itself.
 need_go() { is_at_least go1.26 "$(go env GOVERSION 2>/dev/null)" || conda_tool go go-nocgo=1.26.3; }
-need_node() { { is_at_least v20 "$(node --version 2>/dev/null)" && command -v npm >/dev/null; } || conda_tool node npm nodejs=22; }
+need_node() { { is_at_least v26 "$(node --version 2>/dev/null)" && command -v npm >/dev/null; } || conda_tool node npm nodejs=26; }
 need_helm() { conda_tool helm kubernetes-helm=3.19.0; }
 need_mdbook() { conda_tool mdbook mdbook=0.5.2; }
 need_nextest() { conda_tool cargo-nextest cargo-nextest=0.9.132; }

@@ -55,7 +55,7 @@ node_packages() {
 }
 
 # install_browser: installs what the scripts in tests/ui need.
-install_browser() { from_debian chromium:chromium && node_packages browser playwright-core@1.66.1 axe-core@4.14.1; }
+install_browser() { from_debian chromium:chromium && node_packages browser playwright-core@1.66.1 axe-core@4.14.2; }
 
 # install_python: installs the packages in servers/requirements.txt into $python.
 install_python() { from_pypi "$python" --requirement "$neap_root/tests/servers/requirements.txt"; }
@@ -68,7 +68,7 @@ install_for_unit() {
   servers=$neap_root/lib/exposition/tests/clients from_maven client_java || unset NEAP_CLIENT_JAVA
 }
 
-python_linters=$tools_cache/ruff-0.17.8-mypy-2.5.0
-install_python_linters() { from_pypi "$python_linters" ruff==0.17.8 mypy==2.5.0; }
-install_javascript_linters() { node_packages linters eslint@9.39.5 globals@17.15.1 typescript@5.9.3; }
+python_linters=$tools_cache/ruff-0.17.9-mypy-2.5.0
+install_python_linters() { from_pypi "$python_linters" ruff==0.17.9 mypy==2.5.0; }
+install_javascript_linters() { node_packages linters eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0 typescript@7.1.2; }
 install_actionlint() { conda_tool actionlint actionlint=1.7.12; }

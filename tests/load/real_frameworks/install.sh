@@ -13,7 +13,7 @@ install_python_frameworks() {
 
 install_other_frameworks() {
   from_debian sidekiq:ruby-sidekiq && need_go &&
-    node_packages node-frameworks bullmq@6.9.0 ioredis@6.2.0 express@5.3.0 express-prom-bundle@8.0.0 prom-client@15.1.3 &&
+    node_packages node-frameworks bullmq@6.9.14 ioredis@6.2.0 express@5.3.0 express-prom-bundle@8.0.0 prom-client@15.1.3 &&
     CGO_ENABLED=0 go build -C "$frameworks/apps/go_server" -buildvcs=false -o "$downloads/go-frameworks/go_server" . &&
     export PATH=$downloads/go-frameworks:$PATH
 }

@@ -1,2 +1,2 @@
 # shellcheck shell=bash
-from_npm azurite 3.37.0 && install_python
+from_npm azurite 3.38.0 && install_python
