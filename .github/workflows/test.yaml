@@ -25,7 +25,7 @@ jobs:
       CACHED_FOLDERS: |
         ~/.cache/neap/bed
         ~/.cache/neap/target/debug
-      IMAGE: rust:1.95-bookworm
+      IMAGE: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

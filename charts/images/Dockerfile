@@ -8,7 +8,7 @@
 ARG NEAP_VERSION=0.4.0
 ARG NEAP_COMMIT=unknown
 
-FROM --platform=$BUILDPLATFORM rust:1.95-bookworm AS build
+FROM --platform=$BUILDPLATFORM rust:1.100-bookworm AS build
 ARG TARGETARCH
 ARG NEAP_VERSION
 ARG NEAP_COMMIT

@@ -13,8 +13,8 @@ runs:
     - name: Install the compilers and QEMU
       shell: bash
       run: |
-        rustup toolchain install 1.95.0 --profile minimal --target aarch64-unknown-linux-gnu
-        rustup default 1.95.0
+        rustup toolchain install 1.100.1 --profile minimal --target aarch64-unknown-linux-gnu
+        rustup default 1.100.1
         sudo apt-get update
         sudo apt-get install --yes gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
     - name: Build

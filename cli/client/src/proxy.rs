@@ -55,7 +55,7 @@ fn is_excepted(server: &Uri, exceptions: &str) -> bool {
         .map(|entry| entry.trim_start_matches('*').trim_matches(['[', ']']))
         .collect();
     let matcher = Matcher::builder().all("http://any").no(entries.join(","));
-    matcher.build().intercept(server).is_none()
+    matcher.build_lossy().intercept(server).is_none()
 }
 
 /// The error does not repeat `url`, which may contain a password.

@@ -74,7 +74,7 @@ impl ContainerRunner {
                         self.report_exit(status, uptime);
                     }
                 },
-                Err(fault) => self.context.reports.report_fault(fault),
+                Err(fault) => self.context.reports.report_fault(*fault),
             }
             let pause = clock.sleep_until(clock.boottime() + backoff);
             if stop.run_until_cancelled(pause).await.is_none() {
@@ -140,7 +140,7 @@ impl ContainerRunner {
     }
 
     /// Starts the process in new cgroups. Records it in the journal and announces it.
-    async fn start(&self) -> Result<Process, Fault> {
+    async fn start(&self) -> Result<Process, Box<Fault>> {
         let (pod, container) = (&self.pod, &self.container);
         let env = container_environment(
             pod,
@@ -197,7 +197,7 @@ impl ContainerRunner {
             Ok(child) => child,
             Err(error) => {
                 self.remove_cgroups(&container_id);
-                return Err(self.start_fault(&error, &argv, &working_dir));
+                return Err(self.start_fault(&error, &argv, &working_dir).into());
             }
         };
         let pid = child.id().unwrap_or_default();
@@ -281,7 +281,9 @@ impl ContainerRunner {
         };
         let Some(probe) = &self.container.readiness_probe else {
             self.send(readiness_changed(true)).await;
-            return std::future::pending().await;
+            loop {
+                std::future::pending::<()>().await;
+            }
         };
         let settings = ProbeSettings::new(probe);
         let mut results = ProbeResults::default();

@@ -90,7 +90,7 @@ pub(crate) fn run(args: &LintArgs, out: &mut dyn Write) -> Result<bool, CliError
 fn check_cluster(args: &LintArgs) -> Result<Report, CliError> {
     let objects = block_on(async {
         let cluster = Cluster::connect(&args.cluster).await?;
-        let namespace = Some(cluster.namespace.as_str()).filter(|_| !args.all_namespaces);
+        let namespace = (!args.all_namespaces).then_some(cluster.namespace.as_str());
         ClusterObjects::list(&cluster.client, [namespace], args.kinds()).await
     })?;
     Ok(report_of(&objects, args.all_namespaces))

@@ -66,7 +66,7 @@ pub(crate) fn run(args: &SizeArgs, out: &mut dyn Write) -> Result<(), CliError> 
         let coordinator =
             Coordinator::find(ReplicaChoice::Any, &args.coordinator, &args.cluster).await?;
         let Some(workload) = &args.workload else {
-            let namespace = Some(namespace.as_str()).filter(|_| !args.all_namespaces);
+            let namespace = (!args.all_namespaces).then_some(namespace.as_str());
             let sizes = list(namespace, &coordinator).await?;
             warn(&sizes.status);
             return match args.output {

@@ -102,10 +102,17 @@ impl Builder<'_> {
             let line = span.start.line();
             let anchor = event.anchor_id();
             let content = match event {
-                Event::StreamEnd | Event::SequenceEnd | Event::MappingEnd => break,
-                Event::Scalar(text, style, _, tag) => {
+                Event::StreamEnd { .. } | Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
+                    break;
+                }
+                Event::Scalar {
+                    value: text,
+                    style,
+                    tag,
+                    ..
+                } => {
                     self.admit(line, depth, text.len())?;
-                    let is_plain = style == ScalarStyle::Plain
+                    let is_plain = matches!(style, ScalarStyle::Plain { .. })
                         && !tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
                     // The parser has its own spelling for a missing value.
                     let is_missing = is_plain && span.is_empty();
@@ -115,16 +122,16 @@ impl Builder<'_> {
                         None => Content::Text(written),
                     }
                 }
-                Event::SequenceStart(..) => {
+                Event::SequenceStart { .. } => {
                     self.admit(line, depth, 0)?;
                     let items = std::iter::from_fn(|| self.node(depth + 1).transpose());
                     Content::List(items.collect::<Result<_, _>>()?)
                 }
-                Event::MappingStart(..) => {
+                Event::MappingStart { .. } => {
                     self.admit(line, depth, 0)?;
                     Content::Map(self.fields(depth + 1)?.into_iter().collect())
                 }
-                Event::Alias(anchor) => self.copy(anchor, line, depth)?,
+                Event::Alias { anchor_id, .. } => self.copy(anchor_id, line, depth)?,
                 _ => continue,
             };
             let node = Node::new(line, content);

@@ -73,11 +73,21 @@ mod tests {
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
         let own = rcgen::generate_simple_self_signed(["peer".to_owned()]).unwrap();
         let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-        let server = ServerConfig::builder().with_no_client_auth();
+        let server = ServerConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth();
         let server = server.with_single_cert(vec![own.cert.der().clone()], key);
         let mut roots = RootCertStore::empty();
         roots.add(own.cert.der().clone()).unwrap();
-        let client = ClientConfig::builder().with_root_certificates(roots);
+        let client = ClientConfig::builder_with_provider(
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots);
         (
             Arc::new(server.unwrap()),
             Arc::new(client.with_no_client_auth()),

@@ -190,6 +190,9 @@ pub struct VoteRequest {
     /// Whether the leader requested this election. Voters then ignore its lease.
     #[prost(bool, tag = "4")]
     pub leadership_transfer: bool,
+    /// The leader that requested it. Voters that follow another leader keep to that one's lease. Older coordinators leave it out.
+    #[prost(message, optional, tag = "5")]
+    pub transfer_from: ::core::option::Option<Ballot>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteReply {

@@ -177,11 +177,21 @@ fn acceptor(front: Front) -> TlsAcceptor {
     let builder = if front == Front::MutualTls {
         let mut roots = RootCertStore::empty();
         roots.add(certificate(&AUTHORITY.ca)).unwrap();
-        let verifier = WebPkiClientVerifier::builder(roots.into()).build().unwrap();
-        ServerConfig::builder_with_protocol_versions(&[&rustls::version::TLS12])
+        let verifier = WebPkiClientVerifier::builder_with_provider(
+            roots.into(),
+            rustls::crypto::aws_lc_rs::default_provider().into(),
+        )
+        .build()
+        .unwrap();
+        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_protocol_versions(&[&rustls::version::TLS12])
+            .unwrap()
             .with_client_cert_verifier(verifier)
     } else {
-        ServerConfig::builder().with_no_client_auth()
+        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
     };
     let key = PrivateKeyDer::from_pem_slice(AUTHORITY.server.key.as_bytes()).unwrap();
     let config = builder.with_single_cert(vec![certificate(&AUTHORITY.server.cert)], key);

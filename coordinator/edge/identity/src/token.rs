@@ -277,7 +277,9 @@ mod tests {
     #[test]
     fn symmetric_and_unsigned_tokens_are_rejected() {
         let claims = serde_json::json!({"exp": now().as_second() + 60});
-        let secret = jsonwebtoken::EncodingKey::from_secret(b"the public key, known to all");
+        let secret =
+            jsonwebtoken::EncodingKey::from_secret(b"the public key, which is known to all")
+                .unwrap();
         let token = jsonwebtoken::encode(&Header::new(Algorithm::HS256), &claims, &secret).unwrap();
         assert_eq!(
             header(&token).unwrap_err(),

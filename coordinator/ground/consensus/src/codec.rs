@@ -62,7 +62,7 @@ fn remove_header(bytes: &[u8]) -> Result<&[u8], CodecError> {
 }
 
 fn to_postcard<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
-    postcard::to_stdvec(value).map_err(|error| CodecError::Content(error.to_string()))
+    postcard::to_vec(value).map_err(|error| CodecError::Content(error.to_string()))
 }
 
 fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {

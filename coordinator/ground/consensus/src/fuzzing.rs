@@ -11,7 +11,7 @@ use futures::{FutureExt, stream};
 use neap_proto::peer as pb;
 use openraft::RaftSnapshotBuilder;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::storage::RaftStateMachine;
 use prost::Message;
@@ -35,22 +35,32 @@ pub fn peer_message(data: &[u8]) {
     };
     let route = pb::Route::default;
     match kind {
-        0 => check_message(message, wire::to_vote_request, |request| {
-            wire::from_vote_request(request, route())
-        }),
+        0 => check_message(
+            message,
+            |request| wire::to_vote_request(request, Vote::new_committed(1, 1)),
+            |request| wire::from_vote_request(request, route()),
+        ),
         1 => check_message(message, wire::to_vote_response, wire::from_vote_response),
         2 => check_message(message, wire::to_append_request, |request| {
             wire::from_append_request(request, route()).expect("was decoded")
         }),
         3 => check_message(
             message,
-            wire::to_append_response,
-            wire::from_append_response,
+            |reply| wire::to_append_response(reply, appended()),
+            |response| wire::from_append_response(response, appended()),
         ),
         4 => check_message(message, wire::to_transfer_request, |request| {
             wire::from_transfer_request(request, route())
         }),
         _ => check_snapshot_stream(message),
+    }
+}
+
+/// The request that replies belong to. Most positions lie within it.
+fn appended() -> wire::Appended {
+    wire::Appended {
+        previous: Some(log_id(0, 0, 0)),
+        last: Some(log_id(u64::MAX, 0, 1)),
     }
 }
 
@@ -253,17 +263,11 @@ pub fn corpus(
     let message = wire::from_append_request(&request, route()).expect("can be encoded");
     add(2, "append_request", message.encode_to_vec());
     for (name, response) in [
-        ("append_success", AppendEntriesResponse::Success),
-        (
-            "append_partial",
-            AppendEntriesResponse::PartialSuccess(last),
-        ),
-        (
-            "append_higher_vote",
-            AppendEntriesResponse::HigherVote(vote),
-        ),
+        ("append_success", Ok(appended().last)),
+        ("append_partial", Ok(last)),
+        ("append_higher_vote", Err(AppendError::HigherVote(vote))),
     ] {
-        let message = wire::from_append_response(&response);
+        let message = wire::from_append_response(&response, appended());
         add(3, name, message.encode_to_vec());
     }
     let request = TransferLeaderRequest::new(vote, 1, last);

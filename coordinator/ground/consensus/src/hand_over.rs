@@ -52,6 +52,7 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
     node.leadership
         .send_modify(|leadership| leadership.is_self = false);
     let mut leadership = node.leadership.subscribe();
+    let _pause = ElectionPause::begin(member);
     if let Err(fatal) = member.raft.trigger().transfer_leader(to).await {
         return Err(HandOverError::Stopped {
             reason: fatal.to_string(),
@@ -76,6 +77,22 @@ pub(crate) async fn hand_over(node: &Arc<Node>) -> Result<NodeId, HandOverError>
             to: NodeId(to),
             after,
         }),
+    }
+}
+
+/// Keeps a leader from standing for election again, which openraft does if the successor is slow.
+struct ElectionPause<'a>(&'a Member);
+
+impl<'a> ElectionPause<'a> {
+    fn begin(member: &'a Member) -> Self {
+        member.raft.runtime_config().elect(false);
+        Self(member)
+    }
+}
+
+impl Drop for ElectionPause<'_> {
+    fn drop(&mut self) {
+        self.0.raft.runtime_config().elect(true);
     }
 }
 

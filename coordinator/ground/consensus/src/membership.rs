@@ -47,6 +47,13 @@ pub(crate) fn is_only_voter(membership: &Membership, id: u64) -> bool {
     membership.voter_ids().eq([id])
 }
 
+/// Returns the latest membership that no later leader can drop.
+fn committed(member: &Member) -> Membership {
+    let metrics = member.raft.metrics();
+    let metrics = metrics.borrow_watched();
+    metrics.committed_membership_config.membership().clone()
+}
+
 /// Whether `id` is a voter. During a joint configuration it must be one in both sets.
 pub(crate) fn is_voter(membership: &Membership, id: u64) -> bool {
     let sets = membership.get_joint_config();
@@ -172,6 +179,10 @@ pub(crate) async fn join(
     // A leader that failed during a change may have left a joint configuration. `is_voter` is then
     // false for the new voter, and adding it again completes the change.
     if unchanged && is_voter(&membership, id) {
+        // The next leader could drop the promotion, and the member would not ask again.
+        if !is_voter(&committed(member), id) {
+            return Ok(Outcome::Pending(pb::Pending {}));
+        }
         record_format(member, id, format).await?;
         return Ok(Outcome::Joined(pb::Joined {}));
     }
@@ -337,6 +348,9 @@ async fn remove_member(node: &Node, member: &Member, id: u64) -> Result<Removal,
             ChangeMembers::RemoveVoters([id].into())
         } else if membership.get_node(&id).is_some() {
             ChangeMembers::RemoveNodes([id].into())
+        } else if committed(member).get_node(&id).is_some() {
+            let reason = "the removal is not committed yet";
+            return Err(MembershipError::Refused(reason.to_owned()));
         } else {
             return Ok(Removal::Done);
         };

@@ -296,8 +296,9 @@ impl Peer for Service {
     ) -> Result<Response<pb::VoteReply>, Status> {
         let member = self.check_route(request.extensions().get(), request.get_ref().route.as_ref());
         let member = member.map_err(|status| *status)?;
-        let request = wire::to_vote_request(request.into_inner())?;
-        self.check_may_vote(member, request.leadership_transfer)
+        let own_vote = member.raft.metrics().borrow_watched().vote;
+        let request = wire::to_vote_request(request.into_inner(), own_vote)?;
+        self.check_may_vote(member, request.leadership_transfer_from == Some(own_vote))
             .map_err(|status| *status)?;
         let candidate = request.vote.leader_id.node_id;
         let response = member.raft.vote(request).await.map_err(unavailable)?;
@@ -325,7 +326,8 @@ impl Peer for Service {
                 "this member's disk hangs, so it could not store a vote",
             ));
         }
-        let request = wire::to_vote_request(request.into_inner())?;
+        let own_vote = member.raft.metrics().borrow_watched().vote;
+        let request = wire::to_vote_request(request.into_inner(), own_vote)?;
         let candidate = request.vote.leader_id.node_id;
         if self.node.recent_grant.is_for_other_than(candidate) {
             return Err(Status::unavailable(
@@ -358,20 +360,22 @@ impl Peer for Service {
             at: received_at,
             awaited_until: received_at + patience,
         };
-        // The answer waits for this member's disk, perhaps for longer than the leader does. That is no silence of the leader.
+        // The answer may wait for this member's disk, perhaps for longer than the leader does. That is no silence of the leader.
         if member.raft.metrics().borrow_watched().vote == request.vote {
             self.node.record_contact(contact);
         }
+        let appended = wire::Appended::of(&request);
         let response = member
             .raft
             .append_entries(request)
             .await
             .map_err(unavailable)?;
-        let mut reply = Response::new(wire::from_append_response(&response));
-        if !matches!(
-            response,
-            openraft::raft::AppendEntriesResponse::HigherVote(_)
-        ) {
+        // A heartbeat does not wait for the disk. With an answer, the leader would count on this member for a majority.
+        if response.is_ok() && self.node.stats.running_for() >= self.node.lease_length() {
+            return Err(Status::unavailable("this member's disk hangs"));
+        }
+        let mut reply = Response::new(wire::from_append_response(&response, appended));
+        if !matches!(response, Err(openraft::raft::AppendError::HigherVote(_))) {
             self.node.record_contact(contact);
             grants::announce(self.node.lease_length(), reply.metadata_mut());
         }

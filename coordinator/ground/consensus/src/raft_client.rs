@@ -12,7 +12,7 @@ use openraft::errors::{
 };
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tonic::Status;
@@ -61,8 +61,22 @@ impl RaftNetworkFactory<TypeConfig> for RaftClientFactory {
                 from: self.id,
                 to: target,
             },
+            sends: Sends::Log,
         }
     }
+
+    async fn new_heartbeat_client(&mut self, target: u64, peer: &Peer) -> RaftClient {
+        RaftClient {
+            sends: Sends::Heartbeats,
+            ..self.new_client(target, peer).await
+        }
+    }
+}
+
+/// What the append requests of a client are for.
+enum Sends {
+    Log,
+    Heartbeats,
 }
 
 /// Sends openraft's messages to one member.
@@ -71,6 +85,7 @@ pub(crate) struct RaftClient {
     channels: Channels,
     address: String,
     route: pb::Route,
+    sends: Sends,
 }
 
 type Rpc = RPCError<TypeConfig>;
@@ -121,19 +136,24 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+        option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let request = wire::from_append_request(&rpc, self.route.clone());
         let mut request = tonic::Request::new(request.map_err(|error| invalid_message(&error))?);
         add_checksum(&self.node, rpc.prev_log_id, request.metadata_mut());
         announce(self.node.lease_length(), request.metadata_mut());
         let mut client = self.client(Purpose::Requests);
         let request = client.append(request);
-        // Entries that are sent again only add to the work of a slow member. Openraft itself limits a heartbeat.
-        let timeout = self.node.config.timings.election_timeout();
+        let timeout = match self.sends {
+            // The next heartbeat waits for this one.
+            Sends::Heartbeats => option.hard_ttl(),
+            // Entries that are sent again only add to the work of a slow member.
+            Sends::Log => self.node.config.timings.election_timeout(),
+        };
         let reply = self.send(RPCTypes::AppendEntries, timeout, request).await?;
         self.node.grants.record(self.route.to, reply.metadata());
-        wire::to_append_response(reply.into_inner()).map_err(|error| invalid_message(&error))
+        wire::to_append_response(reply.into_inner(), wire::Appended::of(&rpc))
+            .map_err(|error| invalid_message(&error))
     }
 
     async fn vote(

@@ -21,7 +21,6 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
     let mut updates = member.raft.metrics();
     // The last term in which this member was a candidate.
     let mut candidate_term = 0;
-    let mut ticks_enabled = true;
     loop {
         // Cloned, because openraft's core blocks while the guard is held.
         let metrics = updates.borrow_watched().clone();
@@ -44,13 +43,6 @@ pub(crate) async fn follow_raft_metrics(node: Arc<Node>) {
             node.recent_grant.record_vote(own_id, node.lease_length());
         }
         let membership = metrics.membership_config.membership();
-        // A leader without other members sends no heartbeats and cannot be deposed. Without ticks, openraft does not
-        // wake the idle process many times a second.
-        let needs_ticks = !is_leader || membership.nodes().any(|(id, _)| *id != own_id);
-        if needs_ticks != ticks_enabled {
-            member.raft.runtime_config().tick(needs_ticks);
-            ticks_enabled = needs_ticks;
-        }
         if is_leader {
             node.elections.note_leader(vote.leader_id, Instant::now());
             let id = leader_id(&vote.leader_id);

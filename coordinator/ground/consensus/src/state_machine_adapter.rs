@@ -284,13 +284,8 @@ pub(crate) fn decode(snapshot: &Bytes) -> Result<(Formats, Bytes), RestoreError>
         .ok_or_else(too_short)?;
     let rows = snapshot.get(5..end).ok_or_else(too_short)?;
     let mut formats = Formats::new();
-    for row in rows.chunks_exact(9) {
-        let (node, format) = row.split_at(8);
-        let node = node
-            .try_into()
-            .map(u64::from_le_bytes)
-            .map_err(|_| too_short())?;
-        formats.insert(node, format.first().copied().unwrap_or(1));
+    for &[node @ .., format] in rows.as_chunks::<9>().0 {
+        formats.insert(u64::from_le_bytes(node), format);
     }
     Ok((formats, snapshot.slice(end..)))
 }

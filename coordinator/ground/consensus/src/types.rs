@@ -25,7 +25,7 @@ pub(crate) type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// Term and member of a leader or candidate. Openraft allows a second leader in the same term, so the
 /// term alone does not identify a leader.
 pub(crate) type RaftLeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
-pub(crate) type Payload = openraft::EntryPayload<Command, u64, Peer>;
+pub(crate) type Payload = openraft::EntryPayload<Command, Membership>;
 pub(crate) type Membership = openraft::Membership<u64, Peer>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;

@@ -76,7 +76,7 @@ pub(crate) fn write(
     output.write_all(&[VERSION])?;
     let (mut written, mut blocks) = (MAGIC.len() + 1, Vec::<Block>::new());
     for (key, record) in records {
-        let row = encode(&key, &record).map_err(io::Error::other)?;
+        let row = encode(&key, &record)?;
         let length = u32::try_from(row.len()).map_err(io::Error::other)?;
         output.write_all(&length.to_le_bytes())?;
         output.write_all(&crc32fast::hash(&row).to_le_bytes())?;
@@ -132,7 +132,7 @@ pub(crate) fn read(
         let row = next(length)?;
         if row.len() == length
             && crc32fast::hash(&row) == checksum
-            && let Ok((key, record)) = decode(&row)
+            && let Some((key, record)) = decode(&row)
         {
             each(key, record);
         } else {
@@ -141,22 +141,23 @@ pub(crate) fn read(
     }
 }
 
-fn encode(key: &WorkloadKey, record: &Record) -> postcard::Result<Vec<u8>> {
+fn encode(key: &WorkloadKey, record: &Record) -> io::Result<Vec<u8>> {
     let containers = record.containers.iter().map(|container| {
         let idle = u32::try_from(container.idle.as_secs()).unwrap_or(u32::MAX);
         (&*container.name, idle, Cow::Borrowed(&*container.history))
     });
-    postcard::to_stdvec(&Row {
+    postcard::to_vec(&Row {
         namespace: &key.namespace,
         kind: &key.kind,
         name: &key.name,
         is_imported: record.is_imported,
         containers: containers.collect(),
     })
+    .map_err(io::Error::other)
 }
 
-fn decode(bytes: &[u8]) -> postcard::Result<(WorkloadKey, Record)> {
-    let row: Row<'_> = postcard::from_bytes(bytes)?;
+fn decode(bytes: &[u8]) -> Option<(WorkloadKey, Record)> {
+    let row: Row<'_> = postcard::from_bytes(bytes).ok()?;
     let containers = row.containers.into_iter();
     let containers = containers.map(|(name, idle, history)| ContainerRecord {
         name: name.into(),
@@ -169,7 +170,7 @@ fn decode(bytes: &[u8]) -> postcard::Result<(WorkloadKey, Record)> {
         is_imported: row.is_imported,
         import_problem: None,
     };
-    Ok((WorkloadKey::new(row.namespace, row.kind, row.name), record))
+    Some((WorkloadKey::new(row.namespace, row.kind, row.name), record))
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ impl Node {
         let created = NodeTime::from_nanos(second * 1_000_000_000);
         let mut batch = self.stream.batch().unwrap();
         batch.remove_series(1);
-        let problem = Some(Arc::from(problem)).filter(|_| !problem.is_empty());
+        let problem = (!problem.is_empty()).then(|| Arc::from(problem));
         batch.set_spool_problem(jobs(), problem);
         batch.heartbeat(created, at(i64::try_from(second).unwrap()));
     }

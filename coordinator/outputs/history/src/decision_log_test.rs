@@ -124,9 +124,7 @@ fn many_hpas_neither_inflate_the_report_nor_displace_other_targets() {
         assert!(changes.iter().any(|row| row.key == key), "{key}");
     }
     assert!(targets.iter().all(|row| row.key != huge));
-    let bytes = postcard::to_extend(&(targets, changes), Vec::new())
-        .unwrap()
-        .len();
+    let bytes = postcard::to_vec(&(targets, changes)).unwrap().len();
     assert_eq!(bytes / hpa_budget::MAX_BYTES, 2);
 }
 

@@ -101,7 +101,7 @@ impl LeaderReport {
     /// Appends the history's `values`. Releases without them ignore what follows a report.
     pub(super) fn encode_with(&self, values: &[u8]) -> Bytes {
         // Cannot fail: the report is plain data and the buffer grows.
-        let mut bytes = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
+        let mut bytes = postcard::to_vec(&(FORMAT, self)).unwrap_or_default();
         bytes.extend_from_slice(values);
         bytes.into()
     }

@@ -32,7 +32,7 @@ fn as_rates(state: &DecisionState) -> StoredState {
 }
 
 fn from_rates(stored: &StoredState) -> DecisionState {
-    DecisionState::decode(&postcard::to_extend(stored, vec![2]).unwrap()).unwrap()
+    DecisionState::decode(&postcard::to_vec(&(2_u8, stored)).unwrap()).unwrap()
 }
 
 #[test]

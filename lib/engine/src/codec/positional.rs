@@ -49,7 +49,7 @@ struct StoredHistory {
 }
 
 /// Appends the state to `bytes`.
-pub(super) fn append(state: &DecisionState, bytes: Vec<u8>) -> Vec<u8> {
+pub(super) fn append(state: &DecisionState, mut bytes: Vec<u8>) -> Vec<u8> {
     let mut stored = StoredState::shown_in_json(state);
     let has_pacing = state.pacing != Pacing::default();
     let entries = [
@@ -72,7 +72,8 @@ pub(super) fn append(state: &DecisionState, bytes: Vec<u8>) -> Vec<u8> {
         }
     }
     // Serializing plain data into memory cannot fail. `decode` would reject an empty result.
-    postcard::to_extend(&stored, bytes).unwrap_or_default()
+    let written = postcard::to_extend(&stored, &mut bytes);
+    written.map(|()| bytes).unwrap_or_default()
 }
 
 /// Returns the state at the start of `bytes`, and what follows it.

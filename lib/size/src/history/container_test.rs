@@ -45,7 +45,7 @@ fn targets_of(cpu: u64, memory: u64) -> [u64; 2] {
 }
 
 fn copy(history: &ContainerHistory) -> ContainerHistory {
-    postcard::from_bytes(&postcard::to_stdvec(history).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(history).unwrap()).unwrap()
 }
 
 #[test]
@@ -322,7 +322,7 @@ proptest! {
 
     #[test]
     fn damaged_bytes_are_refused_or_usable(history in any_history(), place: prop::sample::Index, byte: u8) {
-        let mut bytes = postcard::to_stdvec(&history).unwrap();
+        let mut bytes = postcard::to_vec(&history).unwrap();
         *place.get_mut(&mut bytes) = byte;
         if let Ok(history) = postcard::from_bytes(&bytes) {
             assert_usable(history);

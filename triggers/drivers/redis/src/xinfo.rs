@@ -102,7 +102,8 @@ impl<'a> Fields<'a> {
     }
 
     fn get(self, name: &str) -> Option<&'a Reply> {
-        self.0.chunks_exact(2).find_map(|pair| match pair {
+        let (pairs, _) = self.0.as_chunks();
+        pairs.iter().find_map(|pair| match pair {
             [Reply::Text(key), value] if key == name.as_bytes() => Some(value),
             _ => None,
         })

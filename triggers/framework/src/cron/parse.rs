@@ -68,7 +68,7 @@ pub(super) fn schedule(text: &str) -> Result<Schedule, CronError> {
             let (name, rest) = rest.split_once(' ').ok_or(CronError::Empty)?;
             let zone = time_zone(name).ok_or_else(|| CronError::Zone(name.to_owned()))?;
             // As in Go, a schedule with the zone "Local" uses the zone of the caller.
-            let zone = Some(zone).filter(|_| name != "Local");
+            let zone = (name != "Local").then_some(zone);
             (zone, rest.trim())
         }
         None => (None, text),

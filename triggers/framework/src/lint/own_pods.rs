@@ -61,7 +61,7 @@ pub fn pod_metric_hints(object: &ScaledObject) -> Vec<Warning> {
 }
 
 fn hint(path: &str, trigger: &ScaleTrigger, object: &ScaledObject) -> Option<Warning> {
-    let text = Some(value(trigger, "query")).filter(|_| trigger.type_ == "prometheus")?;
+    let text = (trigger.type_ == "prometheus").then(|| value(trigger, "query"))?;
     let (query, target) = (Query::parse(text).ok()?, &object.spec.scale_target_ref.name);
     let selectors = &query.selection().selectors;
     // Matchers on `pod` are not among the selectors.

@@ -17,14 +17,21 @@ async fn serve(authority: &Authority, mutual: bool) -> String {
     let _ = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().install_default();
     let certificate =
         |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("certificate");
-    let config = ServerConfig::builder();
+    let config = ServerConfig::builder_with_provider(
+        tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().into(),
+    )
+    .with_safe_default_protocol_versions()
+    .expect("versions");
     let config = if mutual {
         let mut roots = RootCertStore::empty();
         roots.add(certificate(&authority.ca)).expect("root");
         config.with_client_cert_verifier(
-            WebPkiClientVerifier::builder(Arc::new(roots))
-                .build()
-                .expect("verifier"),
+            WebPkiClientVerifier::builder_with_provider(
+                Arc::new(roots),
+                tokio_rustls::rustls::crypto::aws_lc_rs::default_provider().into(),
+            )
+            .build()
+            .expect("verifier"),
         )
     } else {
         config.with_no_client_auth()

@@ -114,7 +114,7 @@ impl Command {
 /// Encodes `value` after a byte with the format.
 fn encode(value: &impl Serialize, format: u8) -> Vec<u8> {
     // Writing plain data to memory cannot fail. `decode` would refuse the empty default.
-    postcard::to_extend(value, vec![format]).unwrap_or_default()
+    postcard::to_vec(&(format, value)).unwrap_or_default()
 }
 
 /// Returns the value, and the latest version of the decision state that its format may contain.
@@ -423,7 +423,7 @@ mod tests {
             (ObjectKey::new("ns", "web"), &b"\x02ns\x03web"[..]),
             (ObjectKey::of_hpa("ns", "web"), &b"\x02ns\x07hpa:web"[..]),
         ] {
-            assert_eq!(postcard::to_stdvec(&key).unwrap(), stored);
+            assert_eq!(postcard::to_vec(&key).unwrap(), stored);
             assert_eq!(postcard::from_bytes::<ObjectKey>(stored).unwrap(), key);
         }
     }

@@ -17,9 +17,9 @@ pub fn service_info(service: &PartialService) -> ServiceInfo {
         match_expressions: None,
     };
     ServiceInfo {
-        selector: Some(selector)
-            .filter(|_| !spec.selector.is_empty())
-            .and_then(|selector| Selector::from_object(&selector).ok()),
+        selector: Selector::from_object(&selector)
+            .ok()
+            .filter(|_| !spec.selector.is_empty()),
         ports: spec.ports.iter().map(published_port).collect(),
         publishes_not_ready: spec.publish_not_ready_addresses,
         family: match spec.ip_families.first().map(String::as_str) {

@@ -4,7 +4,8 @@
 
 use neap_proto::peer as pb;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 
 use crate::codec::{payload_from_bytes, payload_to_bytes};
@@ -93,16 +94,22 @@ pub(crate) fn from_vote_request(
         route: Some(route),
         vote: Some(from_vote(&request.vote)),
         last_log: request.last_log_id.as_ref().map(from_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(from_vote),
     }
 }
 
+/// A transfer that does not name its leader counts as one from the leader in `own_vote`, which the receiver follows.
 pub(crate) fn to_vote_request(
     request: pb::VoteRequest,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, WireError> {
     let vote = to_vote(request.vote, "VoteRequest.vote")?;
     let mut out = VoteRequest::new(vote, to_optional_log_id(request.last_log)?);
-    out.leadership_transfer = request.leadership_transfer;
+    out.leadership_transfer_from = match request.transfer_from {
+        Some(leader) => Some(to_vote(Some(leader), "VoteRequest.transfer_from")?),
+        None => request.leadership_transfer.then_some(own_vote),
+    };
     Ok(out)
 }
 
@@ -187,17 +194,37 @@ fn check_order(previous: Option<&LogId>, entries: &[Entry]) -> Result<(), WireEr
     Ok(())
 }
 
+/// Where the entries of a request lie in the log. A reply does not repeat that.
+#[derive(Clone, Copy)]
+pub(crate) struct Appended {
+    pub(crate) previous: Option<LogId>,
+    /// The same as `previous` in a request without entries.
+    pub(crate) last: Option<LogId>,
+}
+
+impl Appended {
+    pub(crate) fn of(request: &AppendEntriesRequest<TypeConfig>) -> Self {
+        let last = request.entries.last().map(|entry| entry.log_id);
+        Self {
+            previous: request.prev_log_id,
+            last: last.or(request.prev_log_id),
+        }
+    }
+}
+
 pub(crate) fn from_append_response(
-    response: &AppendEntriesResponse<TypeConfig>,
+    response: &AppendResult<TypeConfig>,
+    appended: Appended,
 ) -> pb::AppendReply {
     use pb::append_reply::Outcome;
     let outcome = match response {
-        AppendEntriesResponse::Success => Outcome::Success(pb::Success {}),
-        AppendEntriesResponse::PartialSuccess(last) => Outcome::Partial(pb::PartialSuccess {
+        Ok(last) if *last == appended.last => Outcome::Success(pb::Success {}),
+        Ok(last) => Outcome::Partial(pb::PartialSuccess {
             last: last.as_ref().map(from_log_id),
         }),
-        AppendEntriesResponse::Conflict => Outcome::Conflict(pb::Conflict {}),
-        AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(from_vote(vote)),
+        // Without the hint, the leader finds the last common entry by bisection.
+        Err(AppendError::Conflict { log_id: _, hint: _ }) => Outcome::Conflict(pb::Conflict {}),
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(from_vote(vote)),
     };
     pb::AppendReply {
         outcome: Some(outcome),
@@ -206,23 +233,28 @@ pub(crate) fn from_append_response(
 
 pub(crate) fn to_append_response(
     reply: pb::AppendReply,
-) -> Result<AppendEntriesResponse<TypeConfig>, WireError> {
+    appended: Appended,
+) -> Result<AppendResult<TypeConfig>, WireError> {
     use pb::append_reply::Outcome;
-    Ok(
-        match reply
-            .outcome
-            .ok_or_else(|| WireError::missing("AppendReply.outcome"))?
-        {
-            Outcome::Success(_) => AppendEntriesResponse::Success,
-            Outcome::Partial(partial) => {
-                AppendEntriesResponse::PartialSuccess(to_optional_log_id(partial.last)?)
-            }
-            Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
-            Outcome::HigherVote(ballot) => {
-                AppendEntriesResponse::HigherVote(to_vote(Some(ballot), "AppendReply.higher_vote")?)
-            }
+    let outcome = reply.outcome;
+    match outcome.ok_or_else(|| WireError::missing("AppendReply.outcome"))? {
+        Outcome::Success(_) => Ok(Ok(appended.last)),
+        Outcome::Partial(partial) => match to_optional_log_id(partial.last)? {
+            last if (appended.previous..=appended.last).contains(&last) => Ok(Ok(last)),
+            _ => Err(WireError::new("PartialSuccess.last", "was not sent")),
         },
-    )
+        Outcome::Conflict(_) => match appended.previous {
+            Some(log_id) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+            None => Err(WireError::new(
+                "AppendReply.conflict",
+                "the request had no previous entry",
+            )),
+        },
+        Outcome::HigherVote(ballot) => {
+            let vote = to_vote(Some(ballot), "AppendReply.higher_vote")?;
+            Ok(Err(AppendError::HigherVote(vote)))
+        }
+    }
 }
 
 pub(crate) fn from_transfer_request(
@@ -262,11 +294,11 @@ mod tests {
 
     #[test]
     fn messages_are_decoded_as_they_were_encoded() {
-        for transfer in [false, true] {
+        for leader in [None, Some(Vote::new_committed(3, 1))] {
             let mut vote = VoteRequest::new(Vote::new(4, 2), Some(log_id(3, 1, 9)));
-            vote.leadership_transfer = transfer;
+            vote.leadership_transfer_from = leader;
             assert_eq!(
-                to_vote_request(from_vote_request(&vote, route())).unwrap(),
+                to_vote_request(from_vote_request(&vote, route()), Vote::new(1, 1)).unwrap(),
                 vote
             );
         }
@@ -286,17 +318,18 @@ mod tests {
         let back = to_append_request(sent).unwrap();
         assert_eq!(format!("{back:?}"), format!("{append:?}"));
 
+        let appended = Appended::of(&append);
         for response in [
-            AppendEntriesResponse::Success,
-            AppendEntriesResponse::PartialSuccess(Some(log_id(1, 1, 1))),
-            AppendEntriesResponse::PartialSuccess(None),
-            AppendEntriesResponse::Conflict,
-            AppendEntriesResponse::HigherVote(Vote::new(9, 1)),
+            Ok(Some(log_id(4, 2, 10))),
+            Ok(Some(log_id(3, 1, 9))),
+            Err(AppendError::Conflict {
+                log_id: log_id(3, 1, 9),
+                hint: None,
+            }),
+            Err(AppendError::HigherVote(Vote::new(9, 1))),
         ] {
-            assert_eq!(
-                to_append_response(from_append_response(&response)).unwrap(),
-                response
-            );
+            let sent = from_append_response(&response, appended);
+            assert_eq!(to_append_response(sent, appended).unwrap(), response);
         }
         let transfer =
             TransferLeaderRequest::new(Vote::new_committed(4, 2), 3, Some(log_id(4, 2, 9)));
@@ -304,11 +337,38 @@ mod tests {
         assert_eq!(back, transfer);
     }
 
+    const NOTHING: Appended = Appended {
+        previous: None,
+        last: None,
+    };
+
+    #[test]
+    fn a_transfer_from_an_older_coordinator_ends_the_lease_of_the_current_leader() {
+        let sent = pb::VoteRequest {
+            leadership_transfer: true,
+            ..from_vote_request(&VoteRequest::new(Vote::new(4, 2), None), route())
+        };
+        let leader = Vote::new_committed(3, 1);
+        let request = to_vote_request(sent, leader).unwrap();
+        assert_eq!(request.leadership_transfer_from, Some(leader));
+    }
+
+    #[test]
+    fn a_reply_about_entries_that_were_not_sent_is_refused() {
+        let log_id = log_id(4, 2, 10);
+        for response in [
+            Ok(Some(log_id)),
+            Err(AppendError::Conflict { log_id, hint: None }),
+        ] {
+            assert!(to_append_response(from_append_response(&response, NOTHING), NOTHING).is_err());
+        }
+    }
+
     #[test]
     fn the_error_names_the_missing_field() {
-        let error = to_vote_request(pb::VoteRequest::default()).unwrap_err();
+        let error = to_vote_request(pb::VoteRequest::default(), Vote::new(1, 1)).unwrap_err();
         assert_eq!(error.to_string(), "field VoteRequest.vote: is missing");
-        let error = to_append_response(pb::AppendReply::default()).unwrap_err();
+        let error = to_append_response(pb::AppendReply::default(), NOTHING).unwrap_err();
         assert_eq!(error.field, "AppendReply.outcome");
     }
 

@@ -117,7 +117,7 @@ impl StateMachine for List {
                 ),
             });
         }
-        let rows = bytes.chunks_exact(32).map(|row| {
+        let rows = bytes.as_chunks::<32>().0.iter().map(|row| {
             let word = |at: usize| u64::from_le_bytes(row[at..at + 8].try_into().unwrap());
             let position = LogPosition {
                 term: word(0),

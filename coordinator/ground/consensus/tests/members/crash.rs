@@ -40,7 +40,7 @@ async fn killed_process() {
     let first: u64 = std::env::var(FIRST).unwrap().parse().unwrap();
     let (member, _) = open_leader(Path::new(&dir)).await;
     let mut proposals = tokio::task::JoinSet::new();
-    for value in first.. {
+    for value in first..u64::MAX {
         let member = member.clone();
         proposals.spawn(async move {
             member.propose(1, command(value)).await.unwrap();

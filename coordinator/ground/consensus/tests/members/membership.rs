@@ -329,8 +329,8 @@ async fn a_member_reports_that_the_others_formed_another_cluster() {
     for replica in 0..3 {
         cluster.close(replica).await;
     }
-    for replica in 0..2 {
-        std::fs::remove_dir_all(&cluster.replicas[replica].dir).unwrap();
+    for replica in &cluster.replicas[..2] {
+        std::fs::remove_dir_all(&replica.dir).unwrap();
     }
     cluster.form_without_minority_after = Duration::from_millis(200);
     for replica in 0..2 {
@@ -624,17 +624,13 @@ async fn certificates_and_their_authority_can_change_while_members_run() {
     let next = Authority::new();
     let both = format!("{}{}", cluster.authority.pem(), next.pem());
     // First all members trust both authorities, then they get certificates of the new one.
-    for replica in 0..3 {
-        let name = cluster.replicas[replica].name.clone();
-        cluster.replicas[replica]
+    for replica in &cluster.replicas {
+        replica
             .tls
-            .send_replace(cluster.authority.sign(&name, &both));
+            .send_replace(cluster.authority.sign(&replica.name, &both));
     }
-    for replica in 0..3 {
-        let name = cluster.replicas[replica].name.clone();
-        cluster.replicas[replica]
-            .tls
-            .send_replace(next.sign(&name, &both));
+    for replica in &cluster.replicas {
+        replica.tls.send_replace(next.sign(&replica.name, &both));
     }
     // Invalid certificates are ignored, and the previous ones stay in use.
     let broken = std::sync::Arc::new(neap_consensus::PeerTls {

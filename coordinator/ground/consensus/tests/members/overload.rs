@@ -108,6 +108,37 @@ async fn a_leader_is_replaced_if_its_majority_needs_its_hung_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_voter_is_not_removed_if_the_majority_would_need_a_hung_disk() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.wait_leader().await;
+    let leaving = cluster.member((leader + 1) % 3).status().node.unwrap();
+    let hung = hang_disk(&cluster, (leader + 2) % 3);
+    cluster.propose(1).await;
+    // Until its last answer is too old to count.
+    tokio::time::sleep(cluster.replicas[leader].timings.lease + Duration::from_secs(3)).await;
+
+    let error = cluster.member(leader).remove(leaving).await.unwrap_err();
+    assert!(error.to_string().contains("does not answer"), "{error}");
+    cluster.propose(2).await;
+    drop(hung);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_removal_does_not_succeed_before_the_first_is_committed() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.wait_leader().await;
+    let leaving = cluster.member((leader + 1) % 3).status().node.unwrap();
+    let hung = hang_disk(&cluster, (leader + 2) % 3);
+
+    for _ in 0..2 {
+        cluster.member(leader).remove(leaving).await.unwrap_err();
+    }
+    drop(hung);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_a_hung_disk_goes_on_if_nobody_can_replace_it() {
     let cluster = Cluster::formed(2).await;
     let leader = cluster.wait_leader().await;

@@ -58,7 +58,7 @@ pub(crate) fn page(history: &History, name: &str, after: &str) -> Result<Vec<u8>
             }
         }
     }
-    postcard::to_extend(&page, Vec::new()).map_err(|error| error.to_string())
+    postcard::to_vec(&page).map_err(|error| error.to_string())
 }
 
 fn parse_after(text: &str) -> Option<(&str, i64)> {

@@ -61,7 +61,7 @@ impl Batch {
     /// Returns the bytes that are sent.
     pub fn encode(&self) -> Vec<u8> {
         // Cannot fail: the batch is plain data and the buffer grows.
-        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+        postcard::to_vec(&(FORMAT, self)).unwrap_or_default()
     }
 
     /// Decodes a batch, with its times on the clock that shows `now`.

@@ -18,9 +18,9 @@ use crate::state::Rate;
 pub(super) fn to_slots(learnt: &Learnt) -> Vec<Rate> {
     let stored = (StoredLatency::new(learnt), Some(Appended::new(learnt)));
     // Serializing plain data into memory cannot fail.
-    let mut bytes = postcard::to_extend(&stored, Vec::new()).unwrap_or_default();
+    let mut bytes = postcard::to_vec(&stored).unwrap_or_default();
     if let Some(time) = learnt.start_time {
-        bytes = postcard::to_extend(&Some(time.as_millis() as u32), bytes).unwrap_or_default();
+        bytes.extend(postcard::to_vec(&Some(time.as_millis() as u32)).unwrap_or_default());
     }
     let slot = |chunk: &[u8]| {
         let mut number = [0; 8];
