@@ -92,7 +92,7 @@ impl Activity {
         None
     }
 
-    pub(super) fn on_upgrade(&self) {
+    pub(super) fn on_other_protocol(&self) {
         self.0.lock().scanner.stop();
     }
 

@@ -66,7 +66,7 @@ impl Shared {
 
     fn on_http1_response(&self, response: &mut Response<ResponseBody>, version: Version) {
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-            return self.activity.on_upgrade();
+            return self.activity.on_other_protocol();
         }
         // hyper closes the connection if the rest of the body is not read. The client must not count on it.
         if self.activity.is_mid_request() {

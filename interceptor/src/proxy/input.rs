@@ -10,6 +10,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::activity::Activity;
 use super::escaping::escape;
 
+/// How a connection in HTTP/2 begins.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
 /// The connection of a client.
 #[derive(Debug)]
 pub(super) struct Input<S> {
@@ -19,6 +22,7 @@ pub(super) struct Input<S> {
     escape: Bytes,
     /// The rest of the last read from the stream.
     unscanned: Bytes,
+    is_version_known: bool,
 }
 
 impl<S> Input<S> {
@@ -28,7 +32,31 @@ impl<S> Input<S> {
             activity,
             escape: Bytes::new(),
             unscanned: Bytes::new(),
+            is_version_known: false,
         }
+    }
+}
+
+impl<S: AsyncRead + Unpin> Input<S> {
+    /// Holds the first bytes back while they may be the preface. hyper takes it for bad HTTP/1 unless it comes in one read.
+    fn poll_version(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        while self.unscanned.len() < PREFACE.len() && PREFACE.starts_with(&self.unscanned) {
+            let mut read = buffer.take(buffer.remaining());
+            ready!(Pin::new(&mut self.stream).poll_read(context, &mut read))?;
+            if read.filled().is_empty() {
+                break;
+            }
+            self.unscanned = [&self.unscanned, read.filled()].concat().into();
+        }
+        if self.unscanned.starts_with(PREFACE) {
+            self.activity.on_other_protocol();
+        }
+        self.is_version_known = true;
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -40,6 +68,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Input<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.escape.is_empty() && buffer.remaining() > 0 {
+            if !this.is_version_known {
+                ready!(this.poll_version(context, buffer))?;
+            }
             let length;
             if this.unscanned.is_empty() {
                 let start = buffer.filled().len();

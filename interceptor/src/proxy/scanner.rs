@@ -5,6 +5,7 @@
 //! the method, and the target is still to come. If hyper ever behaves otherwise, the scanner stops and changes nothing more.
 
 use super::escaping::{ESCAPE_LENGTH, is_ordinary, is_refused};
+use super::settings::MAX_HEADER_BYTES;
 
 /// Maximum number of cuts in one chunked body. Each costs two small frames.
 pub(super) const MAX_CUTS: usize = 1_000;
@@ -40,6 +41,8 @@ pub(super) struct Scanner {
     position: Position,
     /// The last four bytes of headers or chunks. An empty line can span two reads.
     recent: u32,
+    /// Number of bytes that hyper has received of the current head.
+    head_length: usize,
     /// Number of cuts in the current body.
     cuts: usize,
     /// Offsets of the escapes that were added to the query. hyper's limit for a head bounds their number.
@@ -52,7 +55,12 @@ impl Scanner {
     pub(super) fn advance(&mut self, bytes: &[u8]) -> usize {
         match self.position {
             Position::Method | Position::Path | Position::Query(_) | Position::Headers => {
-                self.advance_in_head(bytes)
+                // hyper checks its limit only while a head is incomplete, so one large read could pass it.
+                let room = (MAX_HEADER_BYTES as usize).saturating_sub(self.head_length);
+                let within_limit = bytes.get(..room).filter(|_| room > 0);
+                let length = self.advance_in_head(within_limit.unwrap_or(bytes));
+                self.head_length += if length == 0 { ESCAPE_LENGTH } else { length };
+                length
             }
             Position::Body(0) => {
                 self.position = Position::AfterEnd;
@@ -156,6 +164,7 @@ impl Scanner {
 
     /// Records that hyper turns to the next request.
     pub(super) fn begin_head(&mut self) {
+        self.head_length = 0;
         self.position = if self.is_at_end() {
             Position::Method
         } else {

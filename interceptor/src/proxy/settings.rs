@@ -13,7 +13,7 @@ use crate::executor::Executor;
 pub(super) const STREAM_WINDOW: u32 = 64 << 10;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// Maximum size of the headers of a request, bytes.
-const MAX_HEADER_BYTES: u32 = 64 * 1024;
+pub(super) const MAX_HEADER_BYTES: u32 = 64 * 1024;
 /// Their maximum number in HTTP/1. HTTP/2 adds 32 bytes to the size of each instead.
 const MAX_HEADERS: usize = 1_000;
 /// Maximum number of requests at the same time on one HTTP/2 connection.

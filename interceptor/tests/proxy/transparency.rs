@@ -314,6 +314,18 @@ async fn an_upload_that_is_reset_without_an_error_does_not_look_complete() {
 }
 
 #[tokio::test]
+async fn the_preface_of_http2_may_arrive_in_pieces() {
+    const SETTINGS_ACKNOWLEDGED: &str = "\0\0\0\x04\x01\0\0\0\0";
+    let setup = http1_pod().await;
+    let mut client = Wire::connect(setup.interceptor.proxy).await;
+    for piece in PREFACE.chunks(9) {
+        client.send(piece).await;
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    }
+    client.read_until(SETTINGS_ACKNOWLEDGED).await;
+}
+
+#[tokio::test]
 async fn a_response_that_is_reset_without_an_error_does_not_look_complete() {
     const SETTINGS: u8 = 4;
     const STATUS_200: &[u8] = b"\x88";
