@@ -18,7 +18,7 @@ pub(crate) use relay::{AUTHORITY, Front, Mode, Relay, with_certificate};
 pub(crate) use row::Row;
 pub(crate) use scripted::{Scripted, configure};
 pub(crate) use servers::{
-    DEADLINE, eventually, installed, java, python, run, start, unused_address,
+    DEADLINE, eventually, installed, java, java_at, python, run, start, unused_address,
 };
 pub(crate) use trigger::Trigger;
 pub(crate) use world::World;

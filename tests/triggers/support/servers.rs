@@ -67,7 +67,12 @@ pub(crate) fn python(script: &str) -> Command {
 
 /// Returns the command for a JVM that starts fast, with the libraries in the folder that `variable` names.
 pub(crate) fn java(variable: &str) -> Command {
-    let mut command = Command::new("java");
+    java_at("java", variable)
+}
+
+/// Like [`java`], with another program than that of the system.
+pub(crate) fn java_at(program: &str, variable: &str) -> Command {
+    let mut command = Command::new(program);
     command
         .args([
             "-XX:+UseSerialGC",

@@ -3,14 +3,15 @@
 use serde_json::json;
 
 use crate::support::{
-    Front, Relay, Row, World, configure, installed, java, start, unused_address, with_certificate,
+    Front, Relay, Row, World, configure, installed, java_at, start, unused_address,
+    with_certificate,
 };
 
 #[tokio::test]
 #[ignore = "needs a server: tests/run triggers"]
 async fn row_of_cassandra() {
     let (world, address) = (World::start().await, unused_address());
-    let mut command = java("NEAP_CASSANDRA");
+    let mut command = java_at(&installed("NEAP_JAVA"), "NEAP_CASSANDRA");
     command
         .arg(format!(
             "-javaagent:{}/jamm-0.4.0.jar",
