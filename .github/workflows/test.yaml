@@ -61,8 +61,8 @@ jobs:
         run: |
           sudo chown -R "$USER" ~/.cache/neap
           cd ~/.cache/neap/target/debug
-          rm -rf examples incremental deps/libneap*
-          find . deps -maxdepth 1 -type f -executable ! -name '*.so' -delete
+          rm -rf examples incremental build/neap*
+          find . -maxdepth 1 -type f -executable -delete
       - if: steps.prune.outcome == 'success'
         uses: actions/cache/save@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:

@@ -30,10 +30,11 @@ fn one_per_pod_of(label: &str) -> Value {
 /// Runs the CLI, and returns its standard output and standard error whatever its exit code is.
 async fn neap(args: &[&str]) -> Result<String> {
     let test_program = std::env::current_exe()?;
-    let folder = test_program.parent().and_then(|deps| deps.parent());
-    let program = folder
-        .context("the path of the test has no parent folder")?
-        .join("neap");
+    let program = test_program
+        .ancestors()
+        .map(|folder| folder.join("neap"))
+        .find(|path| path.is_file())
+        .context("no folder above the test has the program neap")?;
     let output = tokio::process::Command::new(&program)
         .args(args)
         .output()

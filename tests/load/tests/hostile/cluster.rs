@@ -249,10 +249,11 @@ fn quick_scaling() -> Value {
 /// coordinator is killed when the test ends, however that happens.
 pub(crate) fn write_program(root: &Path) -> Result<PathBuf> {
     let test_program = std::env::current_exe()?;
-    let folder = test_program.parent().and_then(Path::parent);
-    let coordinator = folder
-        .context("the path of the test has no parent folder")?
-        .join("neap-coordinator");
+    let coordinator = test_program
+        .ancestors()
+        .map(|folder| folder.join("neap-coordinator"))
+        .find(|path| path.is_file())
+        .context("no folder above the test has the program neap-coordinator")?;
     let (hosts, script) = (root.join("hosts"), root.join("coordinator"));
     std::fs::write(&hosts, names::hosts())?;
     let text = format!(
