@@ -22,9 +22,16 @@ fake_cluster_autoscaler() {
 # Karpenter with the feature gate CapacityBuffer: reacts within seconds, and adds the pods of buffers to the real ones.
 fake_karpenter() {
   local -A ordered=()
+  local pods scenario nominated=''
   while :; do
     accept_buffers
-    order_nodes "$(pools_of_pods 0 && pools_of_buffers)"
+    pods=$(pools_of_pods 0)
+    order_nodes "$({ echo "$pods" && pools_of_buffers; } | grep .)"
+    # Without these Events, Neap would take a Cluster Autoscaler that an earlier part has stopped for the cause of the wait.
+    if [ "$pods" != "$nominated" ]; then
+      for scenario in "${SCENARIOS[@]}"; do report_pods "$scenario" karpenter Nominated "Pod should schedule on a new node"; done
+      nominated=$pods
+    fi
     sleep 1
   done
 }
@@ -87,9 +94,11 @@ delete_status() { api "$AUTOSCALER_STATUS" -X DELETE >/dev/null; }
 
 # report_pods SCENARIO COMPONENT REASON MESSAGE: writes an event about each pod without a node.
 report_pods() {
-  api "$(pods "$1")" | jq --arg component "$2" --arg reason "$3" --arg message "$4" '
+  local events
+  events=$(api "$(pods "$1")" | jq --arg component "$2" --arg reason "$3" --arg message "$4" '
     .items[] | select(.spec.nodeName == null) | .metadata | {
       apiVersion: "v1", kind: "Event", metadata: {generateName: .name, namespace},
       involvedObject: {kind: "Pod", name, namespace, uid}, source: {$component}, $reason, $message, lastTimestamp: (now | todate)
-    }' | k create -f - >/dev/null
+    }')
+  [ -z "$events" ] || k create -f - <<<"$events" >/dev/null
 }
