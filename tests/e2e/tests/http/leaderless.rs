@@ -215,8 +215,11 @@ async fn ensure_it_stays(interceptor: &Pod) -> Result<()> {
 /// Does what the scheduler does to make room for another pod.
 async fn preempt(bed: &Bed, pod: &Pod) -> Result<()> {
     let (pods, name) = (bed.objects("v1", "Pod", NEAP)?, pod.name_any());
-    let condition =
-        json!({"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"});
+    // Without the time, the disruption controller takes the condition for stale, and may reset it before the deletion.
+    let condition = json!({
+        "type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler",
+        "lastTransitionTime": k8s_openapi::jiff::Timestamp::now().to_string(),
+    });
     let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
     pods.patch_status(&name, &Default::default(), &patch)
         .await?;
