@@ -1,2 +1,3 @@
 # shellcheck shell=bash
-from_maven artemis
+# The console of this version does not answer on Java 25.
+from_maven artemis && from_conda java openjdk=17
