@@ -174,24 +174,19 @@ async fn close(client: &mut impl Duplex) -> io::Result<()> {
 
 fn acceptor(front: Front) -> TlsAcceptor {
     let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let builder = ServerConfig::builder_with_provider(provider.clone());
     let builder = if front == Front::MutualTls {
         let mut roots = RootCertStore::empty();
         roots.add(certificate(&AUTHORITY.ca)).unwrap();
-        let verifier = WebPkiClientVerifier::builder_with_provider(
-            roots.into(),
-            rustls::crypto::aws_lc_rs::default_provider().into(),
-        )
-        .build()
-        .unwrap();
-        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
-            .with_protocol_versions(&[&rustls::version::TLS12])
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
+        let builder = builder.with_protocol_versions(&[&rustls::version::TLS12]);
+        builder
             .unwrap()
-            .with_client_cert_verifier(verifier)
+            .with_client_cert_verifier(verifier.build().unwrap())
     } else {
-        ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
+        let builder = builder.with_safe_default_protocol_versions();
+        builder.unwrap().with_no_client_auth()
     };
     let key = PrivateKeyDer::from_pem_slice(AUTHORITY.server.key.as_bytes()).unwrap();
     let config = builder.with_single_cert(vec![certificate(&AUTHORITY.server.cert)], key);
