@@ -38,7 +38,7 @@ impl<S> Input<S> {
 }
 
 impl<S: AsyncRead + Unpin> Input<S> {
-    /// Holds the first bytes back while they may be the preface. hyper takes it for bad HTTP/1 unless it comes in one read.
+    /// Buffers the first bytes until it is known whether they are the preface. hyper rejects a preface that spans two reads.
     fn poll_version(
         &mut self,
         context: &mut Context<'_>,

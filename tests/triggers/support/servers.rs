@@ -70,7 +70,7 @@ pub(crate) fn java(variable: &str) -> Command {
     java_at("java", variable)
 }
 
-/// Like [`java`], with another program than that of the system.
+/// Like [`java`], but runs `program` instead of the system's Java.
 pub(crate) fn java_at(program: &str, variable: &str) -> Command {
     let mut command = Command::new(program);
     command

@@ -370,7 +370,7 @@ impl Peer for Service {
             .append_entries(request)
             .await
             .map_err(unavailable)?;
-        // A heartbeat does not wait for the disk. With an answer, the leader would count on this member for a majority.
+        // Openraft answers a heartbeat even if the disk hangs. The leader would then count this member towards a majority.
         if response.is_ok() && self.node.stats.running_for() >= self.node.lease_length() {
             return Err(Status::unavailable("this member's disk hangs"));
         }

@@ -145,7 +145,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let mut client = self.client(Purpose::Requests);
         let request = client.append(request);
         let timeout = match self.sends {
-            // The next heartbeat waits for this one.
+            // Openraft sends no further heartbeat until this one has returned.
             Sends::Heartbeats => option.hard_ttl(),
             // Entries that are sent again only add to the work of a slow member.
             Sends::Log => self.node.config.timings.election_timeout(),

@@ -215,7 +215,7 @@ async fn ensure_it_stays(interceptor: &Pod) -> Result<()> {
 /// Does what the scheduler does to make room for another pod.
 async fn preempt(bed: &Bed, pod: &Pod) -> Result<()> {
     let (pods, name) = (bed.objects("v1", "Pod", NEAP)?, pod.name_any());
-    // Without the time, the disruption controller takes the condition for stale, and may reset it before the deletion.
+    // Without lastTransitionTime, the disruption controller treats the condition as stale, and may reset it at once.
     let condition = json!({
         "type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler",
         "lastTransitionTime": k8s_openapi::jiff::Timestamp::now().to_string(),

@@ -99,7 +99,7 @@ pub(crate) fn from_vote_request(
     }
 }
 
-/// A transfer that does not name its leader counts as one from the leader in `own_vote`, which the receiver follows.
+/// Older coordinators do not say which leader asked for a transfer. It is then assumed to be the one in the receiver's `own_vote`.
 pub(crate) fn to_vote_request(
     request: pb::VoteRequest,
     own_vote: Vote,
@@ -222,7 +222,7 @@ pub(crate) fn from_append_response(
         Ok(last) => Outcome::Partial(pb::PartialSuccess {
             last: last.as_ref().map(from_log_id),
         }),
-        // Without the hint, the leader finds the last common entry by bisection.
+        // `peer.proto` has no field for openraft's hint, so the leader finds the last common entry by binary search.
         Err(AppendError::Conflict { log_id: _, hint: _ }) => Outcome::Conflict(pb::Conflict {}),
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(from_vote(vote)),
     };
