@@ -34,7 +34,7 @@ groups:
           severity: warning
         annotations:
           summary: Neap agents are missing
-          description: '{{ $value }} nodes or pods of scaled targets have no reporting agent. These pods are not measured.'
+          description: '{{ $value }} nodes or pods of scaled workloads have no reporting agent. These pods are not measured.'
           runbook: docs/runbook.md#neapagentsmissing
       - alert: NeapSignalsStale
         expr: neap_targets_without_signal > 0 and neap_leader == 1
@@ -43,7 +43,7 @@ groups:
           severity: warning
         annotations:
           summary: Triggers have no value
-          description: '{{ $value }} targets have a trigger without a value. They are not scaled down.'
+          description: '{{ $value }} workloads have a trigger without a value. They are not scaled down.'
           runbook: docs/runbook.md#neapsignalsstale
       - alert: NeapWatchStale
         expr: neap_watch_age_seconds > 90
@@ -52,7 +52,7 @@ groups:
           severity: warning
         annotations:
           summary: A Neap coordinator may have outdated objects
-          description: '{{ or $labels.pod $labels.instance }} has not been able to read {{ $labels.resource }} for {{ $value | humanizeDuration }}. While it leads, targets that depend on them are not scaled down.'
+          description: '{{ or $labels.pod $labels.instance }} has not been able to read {{ $labels.resource }} for {{ $value | humanizeDuration }}. While it leads, workloads that depend on them are not scaled down.'
           runbook: docs/runbook.md#neapwatchstale
       # The PodMonitor gives these series the job of kube-state-metrics, so only the instance shows that they are Neap's.
       - record: hpa:neap_at_max:bool
@@ -74,7 +74,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A target is at its maximum number of replicas
+          summary: A workload is at its maximum number of replicas
           description: '{{ $labels.namespace }}/{{ $labels.horizontalpodautoscaler }} has needed its maximum of {{ $value }} replicas for 15 minutes.'
           runbook: docs/runbook.md#neapatmax
       - alert: NeapTargetContested
@@ -83,8 +83,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Another client keeps changing the replicas of a target
-          description: 'Another client keeps changing the replicas of {{ $value }} targets. Neap writes them at most once in 15 s.'
+          summary: Another client keeps changing the replicas of a workload
+          description: 'Another client keeps changing the replicas of {{ $value }} workloads. Neap writes them at most once in 15 s.'
           runbook: docs/runbook.md#neaptargetcontested
       - alert: NeapGoalMissed
         # Unlike "for", the counts survive a failover and idle times. Those of 6 hours cover workloads that are mostly idle.
@@ -120,7 +120,7 @@ groups:
           severity: warning
         annotations:
           summary: A metrics server seems to have lost its data
-          description: 'Most targets of a metrics server became inactive at the same time. Neap keeps the replicas of {{ $value }} targets for at most an hour.'
+          description: 'Most workloads of a metrics server became inactive at the same time. Neap keeps the replicas of {{ $value }} workloads for at most an hour.'
           runbook: docs/runbook.md#neapscaledownheld
       - alert: NeapPaused
         expr: neap_targets_paused > 0 and neap_leader == 1
@@ -129,7 +129,7 @@ groups:
           severity: warning
         annotations:
           summary: Scaling has been paused for an hour
-          description: '{{ $value }} targets keep their replicas until somebody runs neap resume.'
+          description: '{{ $value }} workloads keep their replicas until somebody runs neap resume.'
           runbook: docs/runbook.md#neappaused
       - alert: NeapApiThrottled
         expr: increase(neap_scale_writes_total{result="throttled"}[5m]) > 0
@@ -179,7 +179,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Neap cannot read a metric of an adopted HPA, or scale its target
+          summary: Neap cannot read a metric of an adopted HPA, or scale its workload
           description: '{{ $labels.namespace }}/{{ $labels.hpa }} is not scaled down, and may not be scaled up.'
           runbook: docs/runbook.md#neapadoptedhpafailing
       - alert: NeapAdoptedHpaUnknownField
@@ -315,7 +315,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Neap cannot write the replicas of a target, or create Jobs
+          summary: Neap cannot write the replicas of a workload, or create Jobs
           description: 'Scale writes keep failing. The Events with the reason ScaleWritesFailing or KEDAJobCreateFailed name the objects and the errors.'
           runbook: docs/runbook.md#neapscalewritesfailing
       - alert: NeapCommitsFailing

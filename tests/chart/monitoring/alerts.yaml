@@ -66,23 +66,23 @@
         alert: NeapAgentsMissing
         of: neap-coordinator-0
         labels: {severity: warning}
-        says: 1 nodes or pods of scaled targets have no reporting agent. These pods are not measured.
+        says: 1 nodes or pods of scaled workloads have no reporting agent. These pods are not measured.
       - alert: NeapSignalsStale
         of: neap-coordinator-0
         labels: {severity: warning}
-        says: 2 targets have a trigger without a value. They are not scaled down.
+        says: 2 workloads have a trigger without a value. They are not scaled down.
       - alert: NeapWatchStale
         of: neap-coordinator-1
         labels: {severity: warning, resource: pods}
-        says: neap-coordinator-1 has not been able to read pods for 20m 0s. While it leads, targets that depend on them are not scaled down.
+        says: neap-coordinator-1 has not been able to read pods for 20m 0s. While it leads, workloads that depend on them are not scaled down.
       - alert: NeapTargetContested
         of: neap-coordinator-0
         labels: {severity: warning}
-        says: Another client keeps changing the replicas of 1 targets. Neap writes them at most once in 15 s.
+        says: Another client keeps changing the replicas of 1 workloads. Neap writes them at most once in 15 s.
       - alert: NeapScaleDownHeld
         of: neap-coordinator-0
         labels: {severity: warning}
-        says: Most targets of a metrics server became inactive at the same time. Neap keeps the replicas of 12 targets for at most an hour.
+        says: Most workloads of a metrics server became inactive at the same time. Neap keeps the replicas of 12 workloads for at most an hour.
       - alert: NeapApiThrottled
         of: neap-coordinator-0
         labels: {severity: warning, result: throttled}
@@ -225,7 +225,7 @@
       - alert: NeapPaused
         of: neap-coordinator-0
         labels: {severity: warning}
-        says: 3 targets keep their replicas until somebody runs neap resume.
+        says: 3 workloads keep their replicas until somebody runs neap resume.
 
 - name: a lost majority, with a leader that does not know it yet
   exported:
