@@ -11,7 +11,7 @@ use super::activity::Activity;
 use super::escaping::escape;
 
 /// How a connection in HTTP/2 begins.
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The connection of a client.
 #[derive(Debug)]

@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::client::Client;
 use super::connection::serve;
 use super::handler::Proxy;
+use super::input::PREFACE;
 use crate::tls::Tls;
 
 /// Maximum time for the TLS handshake of a client.
@@ -142,7 +143,7 @@ async fn accept_tls(acceptor: TlsAcceptor, client: Client) -> io::Result<TlsStre
     let mut stream = acceptor.accept(client).await?;
     // The server detects the protocol by the first bytes, and would accept HTTP/1 from a client that has chosen HTTP/2.
     if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
-        let mut first_bytes = stream.fill_buf().await?.iter().zip(b"PRI * HTTP/2.0");
+        let mut first_bytes = stream.fill_buf().await?.iter().zip(PREFACE);
         if first_bytes.any(|(received, expected)| received != expected) {
             return Err(io::Error::other("invalid preface of HTTP/2"));
         }
