@@ -343,6 +343,16 @@ mod tests {
     };
 
     #[test]
+    fn a_follower_with_an_empty_log_may_accept_none_of_the_entries() {
+        let appended = Appended {
+            previous: None,
+            last: Some(log_id(1, 1, 1)),
+        };
+        let sent = from_append_response(&Ok(None), appended);
+        assert_eq!(to_append_response(sent, appended).unwrap(), Ok(None));
+    }
+
+    #[test]
     fn a_transfer_from_an_older_coordinator_ends_the_lease_of_the_current_leader() {
         let sent = pb::VoteRequest {
             leadership_transfer: true,
