@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use neap_consensus::ports::Storage;
-use neap_kube::{LeaderLabeler, StatefulSetClient};
+use neap_kube::{ApiServerProbe, LeaderLabeler, StatefulSetClient};
 use neap_membership::{
     Exit, LeaseLimiter, Policy, Reconciler, annotate_own_pod, label_while_needed, recover,
 };
@@ -23,6 +23,17 @@ pub(crate) enum End {
     Shutdown,
     /// The cluster was recovered from its log, which the next service opens at once.
     Recovered,
+}
+
+/// Starts the task that moves leadership away from a coordinator that cannot read the API server.
+pub(crate) fn probe_api_server(service: &mut Service, client: &Client) {
+    let probe = ApiServerProbe::new(
+        client.kube_client(),
+        service.cache.clone(),
+        service.consensus.clone(),
+        Arc::new(client.clock.clone()),
+    );
+    service.spawn("API server probe", probe.run(service.stop.clone()));
 }
 
 /// Runs the service of the pod with this ordinal, wired as in `coordinator/src/kubernetes.rs`.

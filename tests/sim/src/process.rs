@@ -31,10 +31,11 @@ use crate::bug::Bug;
 use crate::cpu::Cpu;
 use crate::day;
 use crate::load::REVERSAL_HOLD;
-use crate::membership::{End, run_member};
+use crate::membership::{End, probe_api_server, run_member};
 use crate::net::Host;
 use crate::ports::Client;
 use crate::queue::trigger_type;
+use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, FAULTS_START, Sim};
 use crate::stateful_set::{OWN_NAMESPACE, Pod, ordinal_of, pod_name};
 use crate::stream::{SimTransport, address};
@@ -347,6 +348,8 @@ impl Sim {
             if is_in_day {
                 day::coordinator::configure(&mut config, is_alone);
             }
+            // In that scenario, a process without a pod may be elected, and only the probe makes it hand over.
+            let probes_api_server = is_in_day || self.scenario == Scenario::UnfencedRevival;
             async move {
                 let cache = Arc::new(ClusterCache::new());
                 let service = Service::start_on(config, ports, triggers, cache, log, log_clock);
@@ -359,6 +362,9 @@ impl Sim {
                     metrics: service.metrics.clone(),
                     sends_routes: sends_routes.clone(),
                 });
+                if probes_api_server {
+                    probe_api_server(&mut service, &client);
+                }
                 if is_in_day {
                     leader_lease.attach(&service.consensus);
                     day::coordinator::start_tasks(&mut service, &client, sends_routes);

@@ -80,7 +80,10 @@ impl ApiServerProbe {
         }
     }
 
-    /// Returns whether the API server responds. A 4xx response is a success, a 5xx response is a failure.
+    /// Returns whether the API server responds without a server error, and accepts this replica's token.
+    ///
+    /// Other refusals are the same for all replicas. But a token belongs to one pod, which may be gone while its process
+    /// runs on. As the leader it would scale nothing, and leave the Lease to a former cluster.
     async fn probe(&self) -> bool {
         let started = self.clock.boottime();
         let timeout = async {
@@ -94,7 +97,7 @@ impl ApiServerProbe {
             biased;
             response = self.client.apiserver_version() => match response {
                 Ok(_) => true,
-                Err(kube::Error::Api(status)) => status.code < 500,
+                Err(kube::Error::Api(status)) => !matches!(status.code, 401 | 500..),
                 Err(_) => false,
             },
             () = timeout => false,
@@ -245,7 +248,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn only_server_errors_fail_the_probe() {
+    async fn only_server_errors_and_a_refused_token_fail_the_probe() {
         let replicas = Replicas::formed(1).await;
         let (server, client) = ApiServer::new();
         let clock = ManualClock::new(BootTime::from_micros(0), jiff::Timestamp::UNIX_EPOCH);
@@ -253,7 +256,9 @@ mod tests {
         let probe = ApiServerProbe::new(client, synced_cache(), member, Arc::new(clock));
         server.fail(VERSION, 403);
         assert!(probe.probe().await);
-        server.fail(VERSION, 500);
-        assert!(!probe.probe().await);
+        for code in [401, 500] {
+            server.fail(VERSION, code);
+            assert!(!probe.probe().await, "{code}");
+        }
     }
 }

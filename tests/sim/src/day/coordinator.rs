@@ -1,5 +1,5 @@
 //! What the coordinators of a day have in addition: their real clients for scales, status and Events, the route controller,
-//! the controller of the routes' EndpointSlices, and the probe of the API server.
+//! and the controller of the routes' EndpointSlices.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,7 +8,7 @@ use std::time::Duration;
 use neap_bypass::BypassController;
 use neap_consensus::Timings;
 use neap_control::{ApiClient, LeaderLease};
-use neap_kube::{ApiServerProbe, Discovery, KubeScaler, ObjectWatcher, RouteController, Scope};
+use neap_kube::{Discovery, KubeScaler, ObjectWatcher, RouteController, Scope};
 use neap_service::{INTERCEPTORS, Ports, Service, ServiceConfig};
 use neap_triggers::TriggerContext;
 use tokio::sync::watch;
@@ -54,13 +54,6 @@ pub(crate) fn connect(
 pub(crate) fn start_tasks(service: &mut Service, client: &Client, sends_routes: Arc<AtomicBool>) {
     let lacks_interceptors = watch::Sender::new(Some(false)).subscribe();
     let (cache, clock) = (service.cache.clone(), Arc::new(client.clock.clone()));
-    let probe = ApiServerProbe::new(
-        client.kube_client(),
-        cache.clone(),
-        service.consensus.clone(),
-        clock.clone(),
-    );
-    service.spawn("API server probe", probe.run(service.stop.clone()));
     let control = service.control.clone();
     let controller = RouteController::new(
         api_client(client, &control.lease),
