@@ -465,6 +465,22 @@ fn a_rise_after_a_peak_names_the_peak_and_not_the_present_need() {
 }
 
 #[test]
+fn a_rise_after_a_peak_is_not_explained_by_the_cooldown() {
+    let mut worker = Worker::new(2);
+    worker.spec.max_replicas = 30;
+    worker.after(0, 100);
+    let sentences = [15, 6, 9, 6].map(|seconds| sentence(&worker.after(seconds, 0), None, 0));
+    assert_eq!(
+        sentences[1..],
+        [
+            "Holds 8 replicas for 9 more seconds: a peak within the last 300 s needed 10, but one step may reach only 8.",
+            "Scales up from 8 to 10 replicas: a peak within the last 300 s needed 10.",
+            "Holds 10 replicas for 4 more minutes: no trigger is active, but the cooldown has not ended.",
+        ]
+    );
+}
+
+#[test]
 fn the_outlook_counts_the_cooldown_of_a_trigger_that_is_still_active() {
     let outlook = |cooldown, min_replicas| {
         let mut worker = Worker::new(3);

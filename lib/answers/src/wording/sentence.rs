@@ -222,7 +222,9 @@ impl Account<'_> {
                 };
                 Some(format!("{}, and {cooldown}", idle()).into())
             }
-            Step::CoolingDown { .. } if self.sheds_during_cooldown() => None,
+            Step::CoolingDown { .. } if self.sheds_during_cooldown() || self.rises_to_peak() => {
+                None
+            }
             // Until then, the HPA's rules may still remove all replicas but one.
             Step::CoolingDown { until, .. } if self.why.desired == self.why.current => {
                 Some(Cause {
@@ -247,6 +249,13 @@ impl Account<'_> {
                 .queues
                 .iter()
                 .any(|queue| queue.calculation.is_some())
+    }
+
+    /// Returns whether the next sync adds replicas for an earlier peak.
+    fn rises_to_peak(self) -> bool {
+        let mut steps = self.why.steps.iter();
+        steps.any(|step| matches!(step, Step::LimitedToDouble { .. }))
+            && self.earlier_peak().is_some()
     }
 
     fn head_start(self) -> Option<Cause> {
