@@ -7,7 +7,7 @@ use neap_agent::local::LocalPods;
 use neap_cluster::ClusterCache;
 use neap_decider::{DeciderSettings, FORMAT};
 use neap_history::DecisionLog;
-use neap_http_api::HttpAccess;
+use neap_http_api::{HttpAccess, Platform};
 use neap_identity::{Identity, LocalCredentials};
 use neap_poller::PollLimits;
 use neap_service::{
@@ -104,6 +104,7 @@ impl LocalCoordinator {
             Arc::new(ClusterCache::new()),
         )
         .await?;
+        service.run_on(Platform::Local);
         service.recommend(SizeSettings::local());
         let http = service
             .serve_http(config.http, HttpAccess::new(None))

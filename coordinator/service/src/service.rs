@@ -20,7 +20,7 @@ use neap_decider::{Decider, DeciderParts, DeciderSettings, DecisionTable, LogOpe
 use neap_history::{
     DecisionLog, History, HistoryStore, ReportReplica, ReportReplicator, relay_history,
 };
-use neap_http_api::{Catalog, HttpAccess, HttpState, router, size_router};
+use neap_http_api::{Catalog, HttpAccess, HttpState, Platform, router, size_router};
 use neap_metrics::Metrics;
 use neap_poller::{AuthContext, PollLimits, Poller, ReferencedValues, SharedReader};
 use neap_recommender::Recommender;
@@ -297,6 +297,7 @@ impl Service {
             store: store.clone(),
             has_voted: Arc::default(),
             clock: clock.clone(),
+            platform: Platform::default(),
             access: HttpAccess::new(None),
             public_metrics: Arc::default(),
         };
@@ -399,6 +400,11 @@ impl Service {
     /// Keeps the tasks running for at least this time after a requested shutdown. Leadership is still handed over at once.
     pub fn linger(&mut self, time: Duration) {
         self.linger = time;
+    }
+
+    /// Selects the remedies in the answers of the HTTP port. Call it before that is served.
+    pub fn run_on(&mut self, platform: Platform) {
+        self.http.platform = platform;
     }
 
     /// Returns the routes of the HTTP port.

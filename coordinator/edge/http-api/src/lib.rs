@@ -18,6 +18,7 @@ mod top_query;
 mod values;
 
 pub use access::HttpAccess;
+pub use diagnosis::Platform;
 pub use overview::Catalog;
 pub use router::{HttpState, router};
 pub use sizes::size_router;

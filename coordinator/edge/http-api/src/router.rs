@@ -24,7 +24,7 @@ use crate::access::{HttpAccess, Refusal, answer_on_own_thread};
 use crate::members::{leader, member, millis};
 use crate::overview::Catalog;
 use crate::top_query::TopQuery;
-use crate::{overview, targets, top, values};
+use crate::{Platform, overview, targets, top, values};
 
 /// Sources of the answers.
 #[derive(Clone)]
@@ -49,6 +49,8 @@ pub struct HttpState {
     pub has_voted: Arc<AtomicBool>,
     /// Decides which agents count as silent.
     pub clock: Arc<dyn Clock>,
+    /// Selects the remedies for pods.
+    pub platform: Platform,
     /// Decides who may read.
     pub access: HttpAccess,
     /// The last metrics without workloads, and when they were encoded.

@@ -109,6 +109,7 @@ impl Leader {
             cache,
             store: SignalStore::new(SignalLimits::default()),
             has_voted: Arc::default(),
+            platform: crate::Platform::Kubernetes,
             clock,
             access,
             public_metrics: Arc::default(),

@@ -12,6 +12,9 @@ use neap_cluster::{AutoscalerEntry, ClusterCache, TargetState};
 use neap_engine::Explanation;
 use neap_triggers::lint::{self, Known};
 
+use super::Platform;
+use crate::HttpState;
+
 /// Maximum number of triggers that are described, and of misspelt names.
 const MAX_LISTED: usize = 5;
 
@@ -43,7 +46,7 @@ const SOURCE_KEYS: [&str; 22] = [
 
 /// Returns the facts on an object that is idle or paused, or has a failing trigger.
 pub(super) fn facts(
-    cache: &ClusterCache,
+    http: &HttpState,
     entry: &AutoscalerEntry,
     health: Health,
     why: &Explanation,
@@ -69,7 +72,7 @@ pub(super) fn facts(
             return None;
         }
         let value = match trigger.route(&entry.target.namespace) {
-            Some(route) => way_of_requests(cache, &route)?,
+            Some(route) => way_of_requests(http, &route)?,
             None => source(trigger)?,
         };
         let label = format!("Trigger {} reads", brief(Account::of(why).label(read)));
@@ -78,17 +81,22 @@ pub(super) fn facts(
     pauses.chain(triggers).take(MAX_LISTED).collect()
 }
 
-fn way_of_requests(cache: &ClusterCache, id: &RouteId) -> Option<String> {
-    let route = cache.route(id)?.route?;
+fn way_of_requests(http: &HttpState, id: &RouteId) -> Option<String> {
+    let route = http.cache.route(id)?.route?;
     let hosts = match some_of(route.hosts(), 3) {
         any if any.is_empty() || any == "*" => "any host".to_owned(),
         hosts => hosts,
     };
-    Some(format!(
-        "requests that reach the interceptors: for {hosts}, or through the Service {}{ROUTE_SERVICE_SUFFIX}. Those to the Service {} wake nothing",
-        id.object.name,
-        brief(&route.service.name)
-    ))
+    let service = brief(&route.service.name);
+    Some(match http.platform {
+        Platform::Kubernetes => format!(
+            "requests that reach the interceptors: for {hosts}, or through the Service {}{ROUTE_SERVICE_SUFFIX}. Those to the Service {service} wake nothing",
+            id.object.name
+        ),
+        Platform::Local => {
+            format!("requests for {hosts}, at the port of the Service {service} on 127.0.0.1")
+        }
+    })
 }
 
 fn source(trigger: &ScaleTrigger) -> Option<String> {

@@ -5,6 +5,7 @@
 
 mod clues;
 mod latest;
+mod platform;
 mod pods;
 mod route;
 mod target;
@@ -16,6 +17,7 @@ use neap_answers::overview::{Health, Problem};
 use neap_answers::wording::{brief, capitalized};
 
 pub(crate) use latest::{Latest, explain};
+pub use platform::Platform;
 pub(crate) use pods::{
     count_ready, is_ready, now_if_pods_are_current, of_pods, of_scaled_job, of_workload,
 };

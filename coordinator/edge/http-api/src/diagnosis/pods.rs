@@ -8,7 +8,7 @@ use neap_answers::wording::{count, some_of};
 use neap_cluster::{ClusterCache, PodInfo, PodPhase, Readiness, StartProblem, TargetState};
 use neap_units::{ObjectKey, TargetRef};
 
-use super::{Findings, Weight};
+use super::{Findings, Platform, Weight};
 use crate::HttpState;
 
 /// Time after which a pod that is not ready counts, although others are.
@@ -52,30 +52,35 @@ pub(crate) fn of_workload(http: &HttpState, target: &TargetRef) -> Findings {
         && matches!(workload.selector, Ok(Some(_)))
         && !pods.iter().any(|pod| pod.is_active())
     {
+        let object = format!("{}/{name}", kind.to_lowercase());
+        let remedy = http.platform.inspect_unstarted(&object, &target.namespace);
         findings.add(
             Weight::Unready,
             format!("the {kind} {name} has no pod yet"),
-            format!(
-                "If that lasts, read its Events: kubectl describe {}/{name} --namespace {}",
-                kind.to_lowercase(),
-                target.namespace
-            ),
+            format!("If that lasts, {remedy}"),
         );
     }
     findings.and(of_pods(
         &pods,
         now_if_pods_are_current(http, &target.namespace),
+        http.platform,
     ))
 }
 
 /// Examines the pods of a ScaledJob. Each Job starts anew, so pods that only start are no finding.
 pub(crate) fn of_scaled_job(cache: &ClusterCache, key: &ObjectKey) -> Findings {
-    blocked(&cache.pods_of_workload(&key.namespace, "ScaledJob", &key.name))
+    let pods = cache.pods_of_workload(&key.namespace, "ScaledJob", &key.name);
+    // `neap up` runs no Jobs.
+    blocked(&pods, Platform::Kubernetes)
 }
 
 /// Names one pod for the worst that is known: that it cannot run, or else that it is not ready.
-pub(crate) fn of_pods(pods: &[Arc<PodInfo>], now: Option<Timestamp>) -> Findings {
-    let mut findings = blocked(pods);
+pub(crate) fn of_pods(
+    pods: &[Arc<PodInfo>],
+    now: Option<Timestamp>,
+    platform: Platform,
+) -> Findings {
+    let mut findings = blocked(pods, platform);
     let unready = pods.iter().filter(|pod| pod.is_active() && !is_ready(pod));
     let since = |pod: &PodInfo| pod.ready_changed.or(pod.started).unwrap_or(Timestamp::MAX);
     let Some(oldest) = unready
@@ -103,6 +108,9 @@ pub(crate) fn of_pods(pods: &[Arc<PodInfo>], now: Option<Timestamp>) -> Findings
     let probes = oldest.spec.probes.iter().flatten();
     let ports: BTreeSet<_> = probes.map(|probe| probe.port.to_string()).collect();
     let state = match oldest.phase {
+        PodPhase::Running if platform == Platform::Local => {
+            "it runs, but its readiness probe has not succeeded"
+        }
         PodPhase::Running if !ports.is_empty() => &format!(
             "it runs, but its readiness or startup probe of port {} has not succeeded, or its node is down",
             some_of(ports.iter(), 3)
@@ -110,16 +118,19 @@ pub(crate) fn of_pods(pods: &[Arc<PodInfo>], now: Option<Timestamp>) -> Findings
         PodPhase::Running => {
             "it runs, but a readiness probe, a startup probe or a readiness gate has not succeeded, or its node is down"
         }
+        _ if platform == Platform::Local => "its command has not started",
         _ if oldest.node.is_none() => "it waits for a node",
         _ => "it waits for its images, volumes or init containers",
+    };
+    let object = format!("pod/{}", oldest.name);
+    let remedy = match oldest.phase {
+        PodPhase::Running => platform.inspect_unready(&object, &oldest.namespace),
+        _ => platform.inspect_unstarted(&object, &oldest.namespace),
     };
     findings.add(
         weight,
         format!("the pod {} {how_long}: {state}", oldest.name),
-        format!(
-            "If that lasts, read its Events: {}",
-            command("describe", oldest)
-        ),
+        format!("If that lasts, {remedy}"),
     );
     findings
 }
@@ -131,14 +142,7 @@ fn by_readiness(pods: &[Arc<PodInfo>]) -> Weight {
     }
 }
 
-fn command(verb: &str, pod: &PodInfo) -> String {
-    format!(
-        "kubectl {verb} pod/{} --namespace {}",
-        pod.name, pod.namespace
-    )
-}
-
-pub(super) fn blocked(pods: &[Arc<PodInfo>]) -> Findings {
+pub(super) fn blocked(pods: &[Arc<PodInfo>], platform: Platform) -> Findings {
     let mut findings = Findings::default();
     let unready = pods.iter().filter(|pod| pod.is_active() && !is_ready(pod));
     let blocked = unready.filter_map(|pod| Some((pod, pod.start_problem.as_deref()?)));
@@ -182,10 +186,7 @@ pub(super) fn blocked(pods: &[Arc<PodInfo>]) -> Findings {
                     "the container {container} keeps exiting{} (CrashLoopBackOff)",
                     code.unwrap_or_default()
                 ),
-                format!(
-                    "Read its log: {} --container {container}",
-                    command("logs", pod)
-                ),
+                platform.read_log(pod, container),
             )
         }
     };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::SignedDuration;
-use neap_answers::wording::{count, remedy, some_of};
+use neap_answers::wording::{capitalized, count, remedy, some_of};
 use neap_api::condition::status::FALSE;
 use neap_api::http::{Route, RouteId};
 use neap_cluster::{
@@ -14,7 +14,7 @@ use neap_outcomes::join_errors;
 use neap_units::{FailureKind, ObjectKey};
 
 use super::pods::{count_ready, is_ready};
-use super::{Findings, Weight};
+use super::{Findings, Platform, Weight};
 use crate::{HttpState, groups};
 
 /// Time within which the interceptors learn of a ready pod, and report that they hold no requests any more.
@@ -86,12 +86,19 @@ pub(crate) fn of_route(http: &HttpState, id: &RouteId) -> Findings {
                 && route.annotations.max_requests_per_pod.is_none()
                 && pods.iter().any(is_settled)
                 && groups::awaited(cache, id).is_empty();
-            check_port(route, &published.target, &pods, is_stuck, &mut findings);
+            check_port(
+                route,
+                &published.target,
+                &pods,
+                is_stuck,
+                http.platform,
+                &mut findings,
+            );
         }
         // Neither an edit of the Service nor the end of a request changes the route.
         findings.may_change = has_held || !findings.list.is_empty();
     }
-    findings.and(of_group(cache, id))
+    findings.and(of_group(cache, id, http.platform))
 }
 
 fn error_of(cache: &ClusterCache, namespace: &str, entry: &RouteEntry) -> Option<String> {
@@ -177,6 +184,7 @@ fn check_port(
     target: &TargetPort,
     pods: &[Arc<PodInfo>],
     is_stuck: bool,
+    platform: Platform,
     findings: &mut Findings,
 ) {
     let service = &route.service.name;
@@ -187,10 +195,18 @@ fn check_port(
     let port = match target {
         TargetPort::Name(name) => {
             let Some(port) = specs.find_map(|spec| spec.named_tcp_port(name)) else {
+                // `neap up` refers to a port by its declared number, as if that were its name.
+                let (mistake, part) = match name.parse::<u16>() {
+                    Ok(port) => (format!("{port}, but no container declares it"), "number"),
+                    Err(_) => (
+                        format!("\"{name}\", but no container has a port of that name"),
+                        "name",
+                    ),
+                };
                 return findings.add(
                     Weight::Fatal,
-                    format!("the targetPort of the Service {service} is \"{name}\", but no container has a port of that name"),
-                    "Correct the targetPort, or the name of the container's port.",
+                    format!("the targetPort of the Service {service} is {mistake}"),
+                    format!("Correct the targetPort, or the {part} of the container's port."),
                 );
             };
             port
@@ -225,13 +241,16 @@ fn check_port(
     } else if is_stuck {
         findings.add(
             Weight::Partial,
-            format!("requests wait, although the Service {service} has {}", count(count_ready(pods), "ready pod")),
-            format!("Check that they listen on port {port}, and not only on localhost, and that no NetworkPolicy keeps the interceptors from them."),
+            format!(
+                "requests wait, although the Service {service} has {}",
+                count(count_ready(pods), "ready pod")
+            ),
+            platform.check_listeners(port),
         );
     }
 }
 
-fn of_group(cache: &ClusterCache, id: &RouteId) -> Findings {
+fn of_group(cache: &ClusterCache, id: &RouteId, platform: Platform) -> Findings {
     let mut findings = Findings::default();
     let Some(group) = cache.group(id) else {
         return findings;
@@ -251,7 +270,7 @@ fn of_group(cache: &ClusterCache, id: &RouteId) -> Findings {
         let name = member.id.to_string();
         let (namespace, kind) = (&id.object.namespace, member.id.kind.as_str());
         let pods = cache.pods_of_workload(namespace, kind, &member.id.name);
-        match super::pods::blocked(&pods).list.pop() {
+        match super::pods::blocked(&pods, platform).list.pop() {
             Some((_, cause)) => findings.add(
                 Weight::Partial,
                 format!(
@@ -263,10 +282,7 @@ fn of_group(cache: &ClusterCache, id: &RouteId) -> Findings {
             None => findings.add(
                 Weight::Partial,
                 format!("no pod of {name} in its group became ready"),
-                format!(
-                    "Read its Events: kubectl describe {} --namespace {namespace}",
-                    name.to_lowercase()
-                ),
+                capitalized(&platform.inspect_unready(&name.to_lowercase(), namespace)),
             ),
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn diagnose(
             let account = Account::of(decision.evaluation).applied(decision.scaled);
             (
                 account.problems(Kind::of_target(key), fault, shortage.is_some()),
-                clues::facts(cache, entry, health, decision.evaluation),
+                clues::facts(http, entry, health, decision.evaluation),
             )
         })
     });

@@ -61,7 +61,11 @@ impl RouteState {
             Some(scaler) if !pods.iter().any(|pod| pod.is_active()) => {
                 of_workload(http, &scaler.target)
             }
-            _ => of_pods(&pods, now_if_pods_are_current(http, namespace)),
+            _ => of_pods(
+                &pods,
+                now_if_pods_are_current(http, namespace),
+                http.platform,
+            ),
         };
         Some(Self {
             problem: findings.fatal().map(str::to_owned),
