@@ -28,6 +28,7 @@ use crate::error::UpError;
 use crate::interceptor::InterceptorHandle;
 use crate::report::{Location, Reports};
 use crate::scaler::LocalScaler;
+use crate::service_names::ServiceNames;
 use crate::status_writer::LocalStatusWriter;
 use crate::supervisor::Supervisor;
 
@@ -75,6 +76,8 @@ impl LocalCoordinator {
         .await?;
         let (identity, credentials) = Identity::local(NODE, clock.clone())?;
         let state_dir = &cluster.state_dir;
+        let service_names = ServiceNames::default();
+        service_names.serve_triggers(&cluster.store);
         let mut event_sources = EventSourceSettings::local();
         event_sources.network.environment = neap_connect::Environment::of_process();
         let mut decide = DeciderSettings::default();
@@ -135,6 +138,7 @@ impl LocalCoordinator {
             cluster.state_dir.clone(),
             agent_pods,
             interceptor,
+            service_names,
         );
         Ok(Self {
             cache: service.cache.clone(),

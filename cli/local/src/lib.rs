@@ -39,6 +39,7 @@ mod report;
 mod rollout;
 mod routes;
 mod scaler;
+mod service_names;
 mod service_proxy;
 mod spawn;
 mod status_writer;

@@ -22,6 +22,7 @@ use crate::interceptor::InterceptorHandle;
 use crate::pod::PodPort;
 use crate::relay::relay;
 use crate::report::{Fault, Location, Report, Reports};
+use crate::service_names::{IsListening, ServiceNames};
 
 /// Maximum number of open connections to replicas per port. Further ones wait in the kernel's accept queue.
 const MAX_CONNECTIONS: usize = 4_096;
@@ -74,6 +75,7 @@ pub(crate) struct ServiceProxy {
     endpoints: Endpoints,
     interceptor: InterceptorHandle,
     ports: BTreeMap<(ObjectKey, u16), OpenPort>,
+    names: ServiceNames,
     /// Notes about the ports that are not forwarded. They have been published.
     notes: BTreeSet<String>,
 }
@@ -81,6 +83,7 @@ pub(crate) struct ServiceProxy {
 /// A port that stays open until this is dropped, wherever it leads.
 struct OpenPort {
     forward: watch::Sender<Forward>,
+    is_listening: IsListening,
     _close: DropGuard,
 }
 
@@ -102,6 +105,7 @@ impl ServiceProxy {
         reports: Reports,
         endpoints: Endpoints,
         interceptor: InterceptorHandle,
+        names: ServiceNames,
     ) -> Self {
         Self {
             clock,
@@ -109,6 +113,7 @@ impl ServiceProxy {
             endpoints,
             interceptor,
             ports: BTreeMap::new(),
+            names,
             notes: BTreeSet::new(),
         }
     }
@@ -169,13 +174,18 @@ impl ServiceProxy {
             }
             self.ports.insert(key, port);
         }
+        let ports = self.ports.iter();
+        self.names.replace(
+            ports.map(|((service, _), port)| (service.clone(), port.is_listening.clone())),
+        );
     }
 
     fn open(&self, forward: Forward) -> OpenPort {
         let (forward, updates) = watch::channel(forward);
-        let stop = CancellationToken::new();
+        let (stop, is_listening) = (CancellationToken::new(), IsListening::default());
         let serving = serve(
             updates,
+            is_listening.clone(),
             self.clock.clone(),
             self.reports.clone(),
             self.endpoints.clone(),
@@ -187,6 +197,7 @@ impl ServiceProxy {
         );
         OpenPort {
             forward,
+            is_listening,
             _close: stop.drop_guard(),
         }
     }
@@ -252,12 +263,14 @@ impl Forward {
 /// Forwards connections until cancelled.
 async fn serve(
     mut updates: watch::Receiver<Forward>,
+    is_listening: IsListening,
     clock: Arc<dyn Clock>,
     reports: Reports,
     endpoints: Endpoints,
     interceptor: InterceptorHandle,
 ) {
     let listener = listen(&updates, &*clock, &reports).await;
+    is_listening.store(true, Ordering::Relaxed);
     let mut forward = next_forward(&mut updates, &[], &interceptor).await;
     forward.report_listening(&reports);
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));

@@ -56,13 +56,14 @@ async fn connections_go_to_ready_replicas_in_turn_once_the_port_is_free() {
         reports.clone(),
         endpoints,
         InterceptorHandle::default(),
+        ServiceNames::default(),
     );
     let key = ObjectKey::new("default", "web");
     let location = Location {
         file: "web.yaml".into(),
         line: Some(3),
     };
-    proxy.update(&[(key, service(port), location)], |_, _| Vec::new());
+    proxy.update(&[(key.clone(), service(port), location)], |_, _| Vec::new());
     let Ok(Report::Fault(fault)) = received.recv().await else {
         panic!("no fault");
     };
@@ -73,8 +74,14 @@ async fn connections_go_to_ready_replicas_in_turn_once_the_port_is_free() {
             && fault.message.contains(&port.to_string()),
         "{fault}"
     );
+    // A trigger would reach the other program.
+    assert_eq!(proxy.names.address_of(&key), None);
     drop(other_program);
     while !matches!(received.recv().await, Ok(Report::Listening { .. })) {}
+    assert_eq!(
+        proxy.names.address_of(&key),
+        Some(Ipv4Addr::LOCALHOST.into())
+    );
     assert_eq!(reports.open_faults(), 0);
     let mut responses = String::new();
     for _ in 0..4 {
@@ -96,7 +103,13 @@ async fn a_port_stays_open_when_its_destination_changes() {
     let (_sender, endpoints) = watch::channel(Arc::new(endpoints));
     let reports = Reports::default();
     let mut received = reports.subscribe();
-    let mut proxy = ServiceProxy::new(Arc::new(SystemClock), reports, endpoints, interceptor);
+    let mut proxy = ServiceProxy::new(
+        Arc::new(SystemClock),
+        reports,
+        endpoints,
+        interceptor,
+        ServiceNames::default(),
+    );
     let mut keep_only = |name: &str, service: Arc<Service>| {
         let key = ObjectKey::new("default", name);
         proxy.update(&[(key, service, Location::default())], |_, _| Vec::new());
@@ -133,6 +146,7 @@ async fn a_port_that_is_just_being_closed_is_not_a_fault() {
         reports,
         endpoints,
         InterceptorHandle::default(),
+        ServiceNames::default(),
     );
     let key = ObjectKey::new("default", "web");
     proxy.update(&[(key, service(port), Location::default())], |_, _| {
@@ -165,6 +179,7 @@ async fn a_port_that_is_not_tcp_is_noted_once() {
         reports,
         endpoints,
         InterceptorHandle::default(),
+        ServiceNames::default(),
     );
     proxy.update(&services, |_, _| Vec::new());
     proxy.update(&services, |_, _| Vec::new());

@@ -232,6 +232,11 @@ impl LocalStore {
             .collect()
     }
 
+    pub(crate) fn service(&self, key: &ObjectKey) -> Option<Arc<Service>> {
+        let state = self.state.lock();
+        state.services.get(key).map(|(service, _)| service.clone())
+    }
+
     /// Data of a Secret or a ConfigMap.
     pub(crate) fn config(&self, kind: ConfigKind, key: ObjectKey) -> Option<ConfigData> {
         self.state.lock().configs.get(&(kind, key)).cloned()

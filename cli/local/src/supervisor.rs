@@ -24,6 +24,7 @@ use crate::report::{ReplicaChange, Report};
 use crate::rollout::{ReplicaChanges, deployment_changes, stateful_set_changes};
 use crate::routes::{RoutesByService, name_ports};
 use crate::scaler::workload_id;
+use crate::service_names::ServiceNames;
 use crate::service_proxy::{Endpoint, ServiceProxy};
 use crate::workload::{Workload, WorkloadId, WorkloadKind};
 
@@ -57,6 +58,7 @@ impl Supervisor {
         state_dir: PathBuf,
         agent_pods: Arc<LocalPods>,
         interceptor: InterceptorHandle,
+        service_names: ServiceNames,
     ) -> Self {
         let (endpoints, receiver) = watch::channel(Arc::default());
         let service_proxy = ServiceProxy::new(
@@ -64,6 +66,7 @@ impl Supervisor {
             context.reports.clone(),
             receiver,
             interceptor,
+            service_names,
         );
         let (event_sender, events) = mpsc::channel(EVENT_QUEUE_LENGTH);
         Self {

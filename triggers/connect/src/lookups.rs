@@ -4,9 +4,9 @@
 //! it takes. The threads are those of Tokio's blocking pool, which Raft needs for its snapshots.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
 use crate::digest::Digest;
@@ -16,9 +16,24 @@ const SLOTS: usize = 128;
 
 /// The look-ups of this process, which has one pool.
 pub(crate) static LOOKUPS: Lookups = Lookups::new(|host| {
+    if let Some(addresses) = own_addresses(host) {
+        return addresses.into_iter().map(|ip| (ip, 0).into()).collect();
+    }
     let found = (host, 0).to_socket_addrs();
     found.into_iter().flatten().collect()
 });
+
+type OwnNames = Box<dyn Fn(&str) -> Option<Vec<IpAddr>> + Send + Sync>;
+static OWN_NAMES: RwLock<Option<OwnNames>> = RwLock::new(None);
+
+/// Lets `resolve` answer the look-ups of this process. If it returns `None`, the name server is asked.
+pub fn set_own_names(resolve: impl Fn(&str) -> Option<Vec<IpAddr>> + Send + Sync + 'static) {
+    *OWN_NAMES.write() = Some(Box::new(resolve));
+}
+
+pub(crate) fn own_addresses(host: &str) -> Option<Vec<IpAddr>> {
+    OWN_NAMES.read().as_ref()?(host)
+}
 
 tokio::task_local! {
     /// The sender of an HTTP request. Its client cannot know that, because namespaces share it.
@@ -127,7 +142,6 @@ mod tests {
     use std::time::Duration;
 
     use futures::FutureExt;
-    use parking_lot::RwLock;
 
     use super::*;
     use crate::{Network, PollError, ServerStream, Step, TlsOptions, within};

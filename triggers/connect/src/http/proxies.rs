@@ -7,6 +7,7 @@ use reqwest::Url;
 use crate::addresses::without_brackets;
 use crate::environment::Environment;
 use crate::field_error::FieldError;
+use crate::lookups::own_addresses;
 
 /// The proxies that the environment names.
 pub(super) struct Proxies {
@@ -57,6 +58,7 @@ impl Proxies {
         let host = url.host_str()?;
         let address = parse_address(host);
         let is_direct = host == "localhost"
+            || own_addresses(host).is_some()
             || address.is_some_and(|address| address.is_loopback())
             || self.exceptions.iter().any(|Exception { hosts, port }| {
                 (port.is_none() || *port == url.port_or_known_default())
