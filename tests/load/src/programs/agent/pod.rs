@@ -49,7 +49,7 @@ impl Pod {
             let child = tokio::process::Command::new("nsenter")
                 .arg(format!("--net=/proc/{pid}/ns/net"))
                 .arg(&program)
-                .arg("container")
+                .args(["agent", "container"])
                 .stdin(Stdio::piped())
                 .kill_on_drop(true)
                 .spawn()
