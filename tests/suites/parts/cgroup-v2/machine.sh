@@ -26,7 +26,11 @@ add_program() {
   local library
   install -D "$2" "$1${3:-$2}" || return 1
   for library in $(ldd "$2" 2>/dev/null | grep -o '/[^ ]*'); do
-    install -D "$library" "$1$library" || return 1
+    # The machine has no ld.so.conf, so it would not find the libraries of a compiler in /opt.
+    case $library in
+      /lib* | /usr/lib*) install -D "$library" "$1$library" ;;
+      *) install -D -t "$1/usr/lib" "$library" ;;
+    esac || return 1
   done
 }
 
