@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::store::LocalStore;
 
-/// Whether a port of a Service listens. Until then, another program may have its number.
+/// Whether a port of a Service has been bound. Until then, another program may be listening on that port.
 pub(crate) type IsListening = Arc<AtomicBool>;
 
 /// The forwarded ports of each Service.
@@ -18,7 +18,7 @@ pub(crate) type IsListening = Arc<AtomicBool>;
 pub(crate) struct ServiceNames(Arc<Mutex<BTreeMap<ObjectKey, Vec<IsListening>>>>);
 
 impl ServiceNames {
-    /// Answers the look-ups of this process's triggers for the Services in `store` that select pods.
+    /// Lets triggers resolve the name of each Service in `store` that has a selector. This applies to the whole process.
     pub(crate) fn serve_triggers(&self, store: &Arc<LocalStore>) {
         let (names, store) = (self.clone(), Arc::downgrade(store));
         neap_connect::set_own_names(move |host| {
@@ -46,7 +46,7 @@ impl ServiceNames {
     }
 }
 
-/// A name without a namespace names no Service, as for a coordinator in a cluster.
+/// Parses the DNS name of a Service. The namespace is required, as it is for triggers in a cluster.
 fn service_named(host: &str) -> Option<ObjectKey> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     match host.split('.').collect::<Vec<_>>()[..] {

@@ -74,7 +74,7 @@ async fn connections_go_to_ready_replicas_in_turn_once_the_port_is_free() {
             && fault.message.contains(&port.to_string()),
         "{fault}"
     );
-    // A trigger would reach the other program.
+    // The name must not resolve yet, or a trigger would reach the other program.
     assert_eq!(proxy.names.address_of(&key), None);
     drop(other_program);
     while !matches!(received.recv().await, Ok(Report::Listening { .. })) {}

@@ -402,7 +402,7 @@ impl Service {
         self.linger = time;
     }
 
-    /// Selects the remedies in the answers of the HTTP port. Call it before that is served.
+    /// Sets where the pods run, so that the HTTP API gives advice that works there. Call it before [`Self::serve_http`].
     pub fn run_on(&mut self, platform: Platform) {
         self.http.platform = platform;
     }

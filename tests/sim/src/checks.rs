@@ -360,7 +360,7 @@ impl Sim {
         let hold = if request.replicas == 0 {
             // As in KEDA, a target that was never active has no cooldown.
             self.api.etcd.last_active[request.target].as_ref()?;
-            // The followers get that leader's last entry only now, so its successor sees an ordinary failover.
+            // The old leader's last entry was replicated only after the outage, so its successor sees an ordinary failover.
             if self.checks.is_outage_hidden {
                 target.cooldown.saturating_sub(MISSED_ACTIVITY)
             } else {

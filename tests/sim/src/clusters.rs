@@ -15,7 +15,7 @@ use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, Sim};
 use crate::time::{Time, micros, ms};
 
-/// Time after an outage in which its surviving leader may not have committed anything new.
+/// A leader that steps down this soon after an outage may not have committed a new entry yet.
 const RETURN_TIME: Duration = ms(50);
 
 #[derive(Default)]

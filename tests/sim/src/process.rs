@@ -348,7 +348,7 @@ impl Sim {
             if is_in_day {
                 day::coordinator::configure(&mut config, is_alone);
             }
-            // In that scenario, a process without a pod may be elected, and only the probe makes it hand over.
+            // In `UnfencedRevival`, a process whose pod is gone may be elected. Only the probe makes it hand over.
             let probes_api_server = is_in_day || self.scenario == Scenario::UnfencedRevival;
             async move {
                 let cache = Arc::new(ClusterCache::new());

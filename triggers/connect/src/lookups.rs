@@ -26,7 +26,7 @@ pub(crate) static LOOKUPS: Lookups = Lookups::new(|host| {
 type OwnNames = Box<dyn Fn(&str) -> Option<Vec<IpAddr>> + Send + Sync>;
 static OWN_NAMES: RwLock<Option<OwnNames>> = RwLock::new(None);
 
-/// Lets `resolve` answer the look-ups of this process. If it returns `None`, the name server is asked.
+/// Lets `resolve` answer the DNS look-ups of this process. If it returns `None`, the system's resolver is used.
 pub fn set_own_names(resolve: impl Fn(&str) -> Option<Vec<IpAddr>> + Send + Sync + 'static) {
     *OWN_NAMES.write() = Some(Box::new(resolve));
 }

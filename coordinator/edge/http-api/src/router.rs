@@ -49,7 +49,7 @@ pub struct HttpState {
     pub has_voted: Arc<AtomicBool>,
     /// Decides which agents count as silent.
     pub clock: Arc<dyn Clock>,
-    /// Selects the remedies for pods.
+    /// Where the pods run. The advice on their problems depends on it.
     pub platform: Platform,
     /// Decides who may read.
     pub access: HttpAccess,

@@ -82,8 +82,8 @@ impl ApiServerProbe {
 
     /// Returns whether the API server responds without a server error, and accepts this replica's token.
     ///
-    /// Other refusals are the same for all replicas. But a token belongs to one pod, which may be gone while its process
-    /// runs on. As the leader it would scale nothing, and leave the Lease to a former cluster.
+    /// A 401 concerns only this replica: its pod may have been deleted while its process still runs. Such a leader can
+    /// neither scale nor renew the Lease, so it has to hand over. Any other 4xx would be the same for its successor.
     async fn probe(&self) -> bool {
         let started = self.clock.boottime();
         let timeout = async {
