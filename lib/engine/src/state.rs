@@ -41,6 +41,8 @@ pub struct DecisionState {
     pub(crate) last_change: Option<LastChange>,
     /// Last time at which the target was active.
     pub(crate) last_active: Option<Timestamp>,
+    /// Whether a former leader may have seen later activity than `last_active`. It is not stored.
+    pub(crate) may_lack_activity: bool,
     /// Failing triggers by metric name. A trigger that works has no entry.
     pub(crate) health: BTreeMap<String, TriggerHealth>,
     /// Arrival rates of triggers with a capacity floor, by metric name.
@@ -109,7 +111,20 @@ impl DecisionState {
 
     /// Marks the target as active at `now`. Starts its cooldown anew.
     pub fn mark_active(&mut self, now: Timestamp) {
-        self.last_active = Some(self.last_active.map_or(now, |last| last.max(now)));
+        if Some(now) > self.last_active {
+            self.set_last_active(now);
+        }
+    }
+
+    pub(crate) const fn set_last_active(&mut self, now: Timestamp) {
+        self.last_active = Some(now);
+        self.may_lack_activity = false;
+    }
+
+    /// Lets a cooldown that has not begun yet begin with the next inactive reading, and not at the last activity. To be called
+    /// by a new leader, because the former one may have seen more activity than it has committed.
+    pub const fn distrust_last_activity(&mut self) {
+        self.may_lack_activity = true;
     }
 
     /// Copies the last change of replicas from `attempted`, the state of an evaluation whose write had an

@@ -24,8 +24,6 @@ use crate::time::{Time, micros, ms};
 const COOLDOWN_TOLERANCE: Duration = ms(3_000);
 /// Decisions this close to the end of a window may count as inside or outside.
 const WINDOW_TOLERANCE: Duration = ms(50);
-/// How much of a target's last activity the next leader may miss in any failover, because it is not committed at once.
-const MISSED_ACTIVITY: Duration = ms(5_000);
 /// How long after a pause was received another replica count may still be written. A commit times out after five
 /// seconds, and a decision from before the pause is written right after its commit.
 const PAUSE_TOLERANCE: Duration = ms(6_000);
@@ -72,8 +70,6 @@ pub(crate) struct Checks {
     pub(crate) last_election: Time,
     /// The last end of an outage or a recovery at which all windows and cooldowns had to begin.
     pub(crate) windows_start: Option<Time>,
-    /// Whether a leader that has outlasted the outage handed over as its followers returned.
-    pub(crate) is_outage_hidden: bool,
     /// When etcd was restored, and how many replicas of each target that removed.
     pub(crate) removed_by_restore: (Time, [i32; TARGETS.len()]),
     /// When Neap was first asked to scale the target of the HPA.
@@ -360,12 +356,7 @@ impl Sim {
         let hold = if request.replicas == 0 {
             // As in KEDA, a target that was never active has no cooldown.
             self.api.etcd.last_active[request.target].as_ref()?;
-            // The old leader's last entry was replicated only after the outage, so its successor sees an ordinary failover.
-            if self.checks.is_outage_hidden {
-                target.cooldown.saturating_sub(MISSED_ACTIVITY)
-            } else {
-                target.cooldown
-            }
+            target.cooldown
         } else {
             // The last reading before an outage counts for one sync.
             target.scale_down_window.saturating_sub(REVERSAL_HOLD)

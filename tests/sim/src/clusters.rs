@@ -4,19 +4,14 @@
 //! compared only within one cluster. But there must be one writer among all of them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use neap_consensus::LeaderId;
 
 use crate::api::{ScaleRequest, ScaleWrite};
 use crate::logs::Logs;
 use crate::net::Host;
-use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, Sim};
-use crate::time::{Time, micros, ms};
-
-/// A leader that steps down this soon after an outage may not have committed a new entry yet.
-const RETURN_TIME: Duration = ms(50);
+use crate::time::Time;
 
 #[derive(Default)]
 pub(crate) struct Cluster {
@@ -176,9 +171,6 @@ impl Sim {
         let Some((leader, id)) = leading.zip(self.coordinators[host].disk.cluster()) else {
             self.trace
                 .log(format_args!("coordinator {host} no longer leads"));
-            let is_returning = |end| self.now < end + micros(RETURN_TIME);
-            self.checks.is_outage_hidden |= self.scenario == Scenario::Outage
-                && self.checks.windows_start.is_some_and(is_returning);
             return;
         };
         self.trace

@@ -136,6 +136,7 @@ impl StoredState {
             last_sync,
             last_change: self.last_change,
             last_active: self.last_active,
+            may_lack_activity: false,
             health: self.health,
             rates,
             original_replicas: self.original_replicas,

@@ -110,6 +110,7 @@ impl StoredState {
                 Some(LastChange { direction, at })
             }),
             last_active: optional_time(self.last_active),
+            may_lack_activity: false,
             health: self.health.into_iter().map(StoredHealth::load).collect(),
             rates: self.rates.into_iter().map(StoredRates::load).collect(),
             original_replicas: self.original_replicas,

@@ -275,7 +275,7 @@ fn decide_active(
         return Some(activate(builder, inputs));
     }
     // Unlike in KEDA, also while another trigger fails. Its failure would otherwise use up the cooldown.
-    builder.state.last_active = Some(builder.now);
+    builder.state.set_last_active(builder.now);
     if activity.failed {
         set_not_ready(
             builder,
@@ -323,7 +323,7 @@ fn activate(builder: &mut EvaluationBuilder<'_>, inputs: &TriggerInputs<'_, '_>)
         _ => min_active,
     };
     builder.set_hpa_count(desired, desired);
-    builder.state.last_active = Some(builder.now);
+    builder.state.set_last_active(builder.now);
     let cause = if spec.force_activation {
         "caused by forced activation annotation".to_owned()
     } else {

@@ -10,10 +10,9 @@ use crate::state::pacing::CooldownWatch;
 /// Records that all triggers have been read and are inactive. Returns the end of the cooldown.
 pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timestamp {
     let (spec, now) = (builder.spec, builder.now);
-    let (last_active, watch) = (
-        builder.state.last_active,
-        &mut builder.state.pacing.cooldown,
-    );
+    let (last_active, may_lack_activity) =
+        (builder.state.last_active, builder.state.may_lack_activity);
+    let watch = &mut builder.state.pacing.cooldown;
     let extension = match (*watch, last_active) {
         // An object that is created again may inherit the watch of its predecessor.
         (Some(watch), None) if watch.at < spec.created_at => Duration::ZERO,
@@ -21,8 +20,10 @@ pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timesta
             let unobserved = spec.settings.unobserved(watch.at, now);
             watch.extension.saturating_add(unobserved)
         }
-        // The reading before the gap was active, so no inactivity has been observed yet.
-        (_, Some(active)) if spec.settings.is_gap(active, now) => now.since(active),
+        // The reading before the gap or the failover was active, so no inactivity has been observed yet.
+        (_, Some(active)) if may_lack_activity || spec.settings.is_gap(active, now) => {
+            now.since(active)
+        }
         _ => Duration::ZERO,
     };
     *watch = Some(CooldownWatch { at: now, extension });

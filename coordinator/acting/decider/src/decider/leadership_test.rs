@@ -371,18 +371,16 @@ async fn a_cooldown_that_only_the_status_shows_starts_again() {
     assert!(matches!(ends_after, Some(885..=905)), "{ends_after:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
-    let mut test = TestDecider::start().await;
+/// Applies an entry of the time `at`, in which the target has one replica and was last active at `active`.
+fn commit_activity(test: &TestDecider, active: Timestamp, at: Timestamp) {
     let mut state = DecisionState::default();
-    let active = Timestamp::from_millis(5);
     state.mark_active(active);
     let record = TargetRecord {
         replicas: 1,
         state: state.encode(),
     };
     let entry = Command {
-        at: Timestamp::from_millis(10),
+        at,
         wall_micros: 0,
         changes: vec![(key(), Some(record))],
     };
@@ -393,6 +391,40 @@ async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
     };
     let mut log = test.decider.context.parts.table.state_machine();
     log.apply(position, &entry.encode()).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_gives_a_whole_cooldown_to_a_target_that_the_log_shows_as_active() {
+    let mut test = TestDecider::start().await;
+    test.clock.advance(Duration::from_secs(3600));
+    // The former leader may have seen activity during these 4 s without committing it.
+    let active = Timestamp::from_millis(1_000_000);
+    commit_activity(&test, active, active + Duration::from_secs(4));
+    test.set_leader(1, 1);
+    let spec = json!({
+        "minReplicaCount": 0,
+        "cooldownPeriod": 30,
+        "scaleTargetRef": {"name": "web"},
+        "triggers": [workload_trigger()],
+    });
+    test.apply_spec("first", &spec);
+    test.observe_replicas(1);
+    let term = test.decider.context.term.unwrap();
+    let ends_after = (1..60).find(|_| {
+        test.clock.advance(Duration::from_secs(1));
+        let now = test.clock.boottime();
+        test.decider.evaluate_target(&key(), &term, now).is_some()
+    });
+    // The first reading is that of the second 1, and the cooldown includes its last millisecond.
+    assert_eq!(ends_after, Some(32));
+    assert_eq!(test.target().term.state.last_active(), Some(active));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_object_does_not_use_the_record_of_an_earlier_one_with_its_name() {
+    let mut test = TestDecider::start().await;
+    let active = Timestamp::from_millis(5);
+    commit_activity(&test, active, Timestamp::from_millis(10));
     test.set_leader(1, 1);
     test.apply_scaled_object("first", &workload_trigger());
     test.observe_replicas(1);

@@ -29,6 +29,7 @@ pub(super) fn restore_decision_state(
     let may_lack_activity = match DecisionState::decode(&record.state) {
         Ok(state) => {
             target.term.state = state;
+            target.term.state.distrust_last_activity();
             target.exclude_unwritten_change(record.replicas, boottime);
             let has_changed = target
                 .workload

@@ -15,8 +15,8 @@ use crate::target::Target;
 
 /// Approximate maximum size of the records in one log entry.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
-/// While a target is active, a later activity alone is committed at most this often. Together with
-/// `commit_interval`, a new leader may miss at most 5 s of activity.
+/// While a target is active, a later activity alone is committed at most this often. A new leader makes up for that with
+/// [`DecisionState::distrust_last_activity`].
 const ACTIVITY_COMMIT_INTERVAL: Duration = Duration::from_secs(4);
 /// A new leader keeps records without a ScaledObject for this time. Deleting the record of an object that
 /// still exists would lose the history of its target.
