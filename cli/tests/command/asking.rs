@@ -471,6 +471,22 @@ fn invalid_arguments_are_explained(up: &Up) {
     );
 }
 
+#[test]
+fn a_registry_of_another_user_is_named_as_the_reason_why_nothing_is_found() {
+    let folder = tempfile::tempdir().unwrap();
+    let registry = folder.path().join("neap");
+    if rustix::process::getuid().is_root() {
+        std::fs::create_dir(&registry).unwrap();
+        std::os::unix::fs::chown(&registry, Some(4242), None).unwrap();
+    } else {
+        std::os::unix::fs::symlink("/", &registry).unwrap();
+    }
+    let output = Up::command(&folder, &["get", "--local"]).output().unwrap();
+    let error = stderr(&output);
+    let expected = "neap belongs to another user; set XDG_RUNTIME_DIR";
+    assert!(error.contains(expected), "{error}");
+}
+
 /// `-w` prints until the reader closes the pipe, which is not an error.
 fn watch_prints_changes(up: &Up) {
     let mut child = Up::command(&up.folder, &["top", "nodes", "-w", "--local"])

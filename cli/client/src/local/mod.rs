@@ -24,10 +24,11 @@ pub struct Running {
 /// Returns the process that runs the folder `wanted`, or the only process if `wanted` is `None`.
 ///
 /// # Errors
-/// No process matches, or several do.
+/// No process matches, several do, or the registry belongs to another user.
 pub fn find(wanted: Option<&Path>) -> Result<Running, CliError> {
     #[cfg(target_os = "linux")]
-    let running = registry::list_running();
+    let running = registry::list_running()
+        .map_err(|error| CliError::client(format!("cannot look for neap up: {error}")))?;
     #[cfg(not(target_os = "linux"))]
     let running = Vec::new();
     choose(running, wanted)

@@ -40,25 +40,32 @@ pub fn register(running: &Running) -> io::Result<RunningFile> {
         .recursive(true)
         .mode(0o700)
         .create(&registry)?;
-    if fs::metadata(&registry)?.uid() != rustix::process::getuid().as_raw() {
-        return Err(io::Error::new(
-            io::ErrorKind::PermissionDenied,
-            format!("{} belongs to another user", registry.display()),
-        ));
-    }
+    check_owner(&registry)?;
     let file = registry.join(format!("{}.json", running.pid));
     fs::write(&file, serde_json::to_vec(running)?)?;
     Ok(RunningFile(file))
 }
 
-/// Returns all running processes. Files of processes that were killed are ignored.
-pub(super) fn list_running() -> Vec<Running> {
+/// Fails if another user has created the folder, which anybody can do in `/tmp`.
+fn check_owner(registry: &Path) -> io::Result<()> {
     let own = rustix::process::getuid().as_raw();
-    let entries = fs::read_dir(registry_folder())
-        .into_iter()
-        .flatten()
-        .flatten();
-    entries
+    if fs::metadata(registry).is_ok_and(|metadata| metadata.uid() != own) {
+        let message = format!(
+            "{} belongs to another user; set XDG_RUNTIME_DIR to a folder of your own",
+            registry.display()
+        );
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
+    }
+    Ok(())
+}
+
+/// Returns all running processes. Files of processes that were killed are ignored.
+pub(super) fn list_running() -> io::Result<Vec<Running>> {
+    let registry = registry_folder();
+    check_owner(&registry)?;
+    let own = rustix::process::getuid().as_raw();
+    let entries = fs::read_dir(registry).into_iter().flatten().flatten();
+    Ok(entries
         .filter(|entry| entry.metadata().is_ok_and(|metadata| metadata.uid() == own))
         .filter_map(|entry| {
             let path = entry.path();
@@ -67,7 +74,7 @@ pub(super) fn list_running() -> Vec<Running> {
                 .ok()?
         })
         .filter(|running| Path::new(&format!("/proc/{}", running.pid)).exists())
-        .collect()
+        .collect())
 }
 
 /// Returns `None` for a file that is still being written, and an error for that of a later version.
