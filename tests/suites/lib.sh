@@ -13,6 +13,11 @@ exits=
 at_exit() { exits="$1; $exits"; }
 trap 'eval "$exits"' EXIT
 
+# use_own_registry: neap up and --local then find each other in a new folder, and not in one that the machine shares.
+use_own_registry() {
+  XDG_RUNTIME_DIR=$(mktemp -d) && export XDG_RUNTIME_DIR && at_exit "rm -rf '$XDG_RUNTIME_DIR'"
+}
+
 # check NAME COMMAND...: runs a command, and prints its output only if it fails. Then it fails too.
 check() {
   local name=$1 out

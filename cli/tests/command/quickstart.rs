@@ -53,6 +53,8 @@ fn readme_command() -> String {
 struct Installed {
     program: PathBuf,
     folder: TempDir,
+    /// In a user namespace, the default would be a folder in `/tmp` that is meant for the real root.
+    runtime_folder: TempDir,
     _bin: Option<TempDir>,
 }
 
@@ -73,14 +75,16 @@ impl Installed {
         Self {
             program,
             folder: tempfile::tempdir().unwrap(),
+            runtime_folder: tempfile::tempdir().unwrap(),
             _bin: bin,
         }
     }
 
     /// Runs the program with `arguments`, and without any variable or program of the user.
     fn start(&self, arguments: &str) -> Up {
-        let program = self.program.display();
-        let command = format!("env -i PATH=/nonexistent '{program}' {arguments}");
+        let (program, runtime) = (self.program.display(), self.runtime_folder.path().display());
+        let command =
+            format!("env -i PATH=/nonexistent XDG_RUNTIME_DIR='{runtime}' '{program}' {arguments}");
         Up::start(self.folder.path(), &command)
     }
 }
