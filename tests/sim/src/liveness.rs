@@ -7,8 +7,9 @@ use crate::scenario::Scenario;
 use crate::sim::{COORDINATORS, Sim};
 use crate::time::{Time, micros, ms};
 
-/// Time within which targets must be scaled up when their load rises at the end.
-const SCALE_UP_TIMEOUT: Duration = ms(2_000);
+/// Time within which targets must be scaled up when their load rises at the end. A target that has spent its budget for false
+/// starts waits for the next sync. Before that comes an agent's report, and after it the commit and the write.
+const SCALE_UP_TIMEOUT: Duration = REVERSAL_HOLD.saturating_add(ms(300));
 /// Number of replicas by which the load rises then.
 const RISE: i32 = 4;
 /// Time within which the coordinators must be complete again, once the replicas match.
