@@ -11,6 +11,8 @@ use serde_json::json;
 const TARGETS: usize = 20;
 /// Number of targets under load at the same time. Each uses 100 m of CPU, which does not overload the machine.
 const CONCURRENCY: usize = 4;
+/// As in the HPA, a pod's CPU usage counts only once a whole window has passed since it became ready.
+const START_WINDOW: Duration = Duration::from_secs(17);
 const NAMESPACE: &str = "latency-cpu";
 
 /// Measures one scale-up of each target, in milliseconds.
@@ -18,10 +20,12 @@ pub(crate) async fn measure(bed: &Bed) -> Result<Vec<f64>> {
     bed.namespace(NAMESPACE).await?;
     println!("starting {TARGETS} servers");
     try_join_all((0..TARGETS).map(|i| start(bed, i))).await?;
+    tokio::time::sleep(START_WINDOW).await;
     let mut latencies = Vec::new();
     for batch in (0..TARGETS).collect::<Vec<_>>().chunks(CONCURRENCY) {
-        latencies.extend(try_join_all(batch.iter().map(|i| measure_target(bed, *i))).await?);
-        println!("{} changes measured", latencies.len());
+        let measured = try_join_all(batch.iter().map(|i| measure_target(bed, *i))).await?;
+        println!("servers {batch:?}: {measured:.0?} ms");
+        latencies.extend(measured);
     }
     bed.drop_namespace(NAMESPACE).await;
     Ok(latencies)
