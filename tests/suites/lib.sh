@@ -13,7 +13,7 @@ exits=
 at_exit() { exits="$1; $exits"; }
 trap 'eval "$exits"' EXIT
 
-# use_own_registry: neap up and --local then find each other in a new folder, and not in one that the machine shares.
+# use_own_registry: gives the suite its own folder in which neap up registers for --local. The default is shared, in /tmp.
 use_own_registry() {
   XDG_RUNTIME_DIR=$(mktemp -d) && export XDG_RUNTIME_DIR && at_exit "rm -rf '$XDG_RUNTIME_DIR'"
 }

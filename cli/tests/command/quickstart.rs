@@ -53,7 +53,7 @@ fn readme_command() -> String {
 struct Installed {
     program: PathBuf,
     folder: TempDir,
-    /// In a user namespace, the default would be a folder in `/tmp` that is meant for the real root.
+    /// Its `XDG_RUNTIME_DIR`. Without one, a run in a user namespace would create the real root's registry in `/tmp`.
     runtime_folder: TempDir,
     _bin: Option<TempDir>,
 }

@@ -8,7 +8,7 @@ use crate::sim::{COORDINATORS, Sim};
 use crate::time::{Time, micros, ms};
 
 /// Time within which targets must be scaled up when their load rises at the end. A target that has spent its budget for false
-/// starts waits for the next sync. Before that comes an agent's report, and after it the commit and the write.
+/// starts waits for the next sync. The 300 ms are for the agent's report, the commit and the write.
 const SCALE_UP_TIMEOUT: Duration = REVERSAL_HOLD.saturating_add(ms(300));
 /// Number of replicas by which the load rises then.
 const RISE: i32 = 4;
