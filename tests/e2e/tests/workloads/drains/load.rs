@@ -20,6 +20,8 @@ const TWIN: &str = "drains-twin";
 /// `direct` has a budget that allows no eviction, and `routed` is at its maximum. Each pod of `heavy` has two thirds of its
 /// target for memory, so a second pod would ask for itself.
 const WORKLOADS: [&str; 3] = ["direct", "routed", "heavy"];
+/// The memory that each pod of `heavy` holds. Its server alone uses 0.5 to 1.3 MB, which is too unsteady for a target.
+const BALLAST_MIB: u64 = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Disturbance {
@@ -92,7 +94,11 @@ async fn deploy(bed: &Bed) -> Result<()> {
         .into_iter()
         .chain([(TWIN, "direct")]);
     for (namespace, name) in all.clone() {
-        bed.apply(namespace, &deployment(name, 6)).await?;
+        let mut workload = deployment(name, 6);
+        if name == "heavy" {
+            add_ballast(&mut workload)?;
+        }
+        bed.apply(namespace, &workload).await?;
         bed.apply(namespace, &service(name)).await?;
     }
     for (namespace, name) in all {
@@ -115,7 +121,7 @@ async fn deploy(bed: &Bed) -> Result<()> {
         &object("http.keda.sh/v1alpha1", "HTTPScaledObject", "routed", route),
     )
     .await?;
-    let used = until("the memory of a pod", PATIENCE, || async {
+    let measured = until("the memory of heavy", PATIENCE, || async {
         let top: Value =
             serde_json::from_str(&bed.get(&format!("/api/v1/top/pods?namespace={NS}")).await?)?;
         let pods = top["items"].as_array().into_iter().flatten();
@@ -123,10 +129,11 @@ async fn deploy(bed: &Bed) -> Result<()> {
             pods.filter_map(|pod| pod["memoryBytes"].as_u64())
                 .max()
                 .unwrap_or(0),
-            |bytes| *bytes > 0,
+            |bytes| *bytes >= BALLAST_MIB << 20,
         )
     });
-    let target = (used.await? * 3 / 2).to_string();
+    measured.await?;
+    let target = format!("{}Mi", BALLAST_MIB * 3 / 2);
     let memory =
         json!([{"type": "memory", "metricType": "AverageValue", "metadata": {"value": target}}]);
     let limits = json!({"minReplicaCount": 1, "maxReplicaCount": 5});
@@ -136,6 +143,16 @@ async fn deploy(bed: &Bed) -> Result<()> {
     )
     .await?;
     bed.await_condition(NS, "heavy", "Ready", "True").await?;
+    Ok(())
+}
+
+fn add_ballast(deployment: &mut Value) -> Result<()> {
+    let containers = deployment["spec"]["template"]["spec"]["containers"].as_array_mut();
+    let containers = containers.context("the pod has no containers")?;
+    let (image, args) = (&containers[0]["image"], ["hold", &BALLAST_MIB.to_string()]);
+    let resources = json!({"requests": {"memory": format!("{BALLAST_MIB}Mi")}});
+    let ballast = json!({"name": "ballast", "image": image, "args": args, "resources": resources});
+    containers.push(ballast);
     Ok(())
 }
 
