@@ -52,7 +52,7 @@ impl Cluster {
             // A file that is broken must not send the command to another cluster.
             Err(error) => match Config::incluster() {
                 Ok(config) if may_be_in_pod && is_missing(&error) => config,
-                _ => return Err(CliError::client(chain(&error))),
+                _ => return Err(unreadable(&error)),
             },
         };
         config.connect_timeout = Some(REQUEST_TIMEOUT);
@@ -106,6 +106,19 @@ fn is_missing(error: &KubeconfigError) -> bool {
         KubeconfigError::ReadConfig(cause, _) => cause.kind() == std::io::ErrorKind::NotFound,
         other => matches!(other, KubeconfigError::FindPath),
     }
+}
+
+fn unreadable(error: &KubeconfigError) -> CliError {
+    let cause = match error {
+        KubeconfigError::ReadConfig(_, path) if is_missing(error) => {
+            format!("there is no kubeconfig at {}", path.display())
+        }
+        KubeconfigError::FindPath => "there is no kubeconfig".to_owned(),
+        _ => return CliError::client(chain(error)),
+    };
+    CliError::client(format!(
+        "{cause}; name the one of your cluster with --kubeconfig or KUBECONFIG"
+    ))
 }
 
 /// Returns the settings of a context, or of the current one.

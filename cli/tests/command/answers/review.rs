@@ -39,3 +39,14 @@ fn a_prometheus_without_history_is_not_asked_for_again() {
     let text = review("monitoring/absent:9090");
     assert!(text.contains("--prometheus also takes a URL"), "{text}");
 }
+
+#[test]
+fn a_missing_kubeconfig_gets_a_remedy() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("config").display().to_string();
+    let output = FakeCoordinator::start(&[]).neap(&["review", "--kubeconfig", &path]);
+    assert_eq!(output.status.code(), Some(1));
+    let remedy = "name the one of your cluster with --kubeconfig or KUBECONFIG";
+    let expected = format!("error: there is no kubeconfig at {path}; {remedy}\n");
+    assert_eq!(stderr(&output), expected);
+}
