@@ -55,22 +55,22 @@ impl ApiServerProbe {
         let mut is_fit = true;
         loop {
             let started = self.clock.boottime();
-            let reachable = self.probe().await;
+            let has_access = self.probe().await;
             let listed = self.cache.is_served();
             let now = self.clock.boottime();
-            if reachable {
+            if has_access {
                 last_answer = now;
             }
             self.cache
                 .set_cut_off(now.since(last_answer) >= CUT_OFF_AFTER);
             let was_fit = is_fit;
-            is_fit = reachable && listed;
+            is_fit = has_access && listed;
             if is_fit {
                 last_fit = now;
             }
             if is_fit != was_fit {
                 self.consensus.set_fit(is_fit);
-                tracing::info!(is_fit, reachable, listed, "fitness to lead changed");
+                tracing::info!(is_fit, has_access, listed, "fitness to lead changed");
             }
             let is_leader = self.consensus.leadership().borrow().is_self;
             if is_leader && now.since(last_fit) >= HAND_OVER_AFTER {
