@@ -111,11 +111,16 @@ impl DecisionState {
 
     /// Marks the target as active at `now`. Starts its cooldown anew.
     pub fn mark_active(&mut self, now: Timestamp) {
-        if Some(now) > self.last_active {
-            self.set_last_active(now);
-        }
+        self.last_active = self.last_active.max(Some(now));
     }
 
+    /// Returns whether the triggers were seen to be inactive after the last activity.
+    #[must_use]
+    pub fn has_cooldown_begun(&self) -> bool {
+        self.pacing.cooldown.map(|watch| watch.at) > self.last_active
+    }
+
+    /// Records a reading that is active `now`, so no former leader can have seen a later one.
     pub(crate) const fn set_last_active(&mut self, now: Timestamp) {
         self.last_active = Some(now);
         self.may_lack_activity = false;

@@ -95,7 +95,7 @@ pub fn decide(
 
     // Overrule.
     let group_demand = circumstances.group.map(|order| {
-        let demand = group::demand(&spec, observation, &draft);
+        let demand = group::demand(&spec, observation, &mut draft);
         // Otherwise the time in which only the group keeps it would pass for a gap, and extend its cooldown.
         let state = state.with_cooldown_of(draft.state());
         group::obey(order, demand, &mut spec, &mut draft, |spec| {

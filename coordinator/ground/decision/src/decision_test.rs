@@ -154,3 +154,54 @@ fn a_decision_leaves_out_a_long_name() {
         assert_eq!(trigger.name.is_some(), is_kept);
     }
 }
+
+/// Returns when a member with a minimum and a cooldown of 60 s lets its group sleep. It is active only at second 0,
+/// and its reading at second 1000 lacks a pod.
+fn end_of_lingering(evaluations: impl Iterator<Item = i64>) -> Option<i64> {
+    let spec = ScalingSpec {
+        cooldown: Duration::from_mins(1),
+        ..spec()
+    };
+    let order = GroupOrder {
+        duty: neap_cluster::GroupDuty::Run,
+        sleeps_all: true,
+    };
+    let circumstances = Circumstances {
+        group: Some(&order),
+        ..Circumstances::default()
+    };
+    let mut state = DecisionState::default();
+    let demands = evaluations.map(|second| {
+        let now = Timestamp::from_millis(second * 1_000);
+        let values = [MilliValue::from_units((second == 0).into())];
+        let reading = ValueReading {
+            unread_share: if second == 1000 { 1.0 } else { 0.0 },
+            ..ValueReading::new(&values, now)
+        };
+        let observation = Observation {
+            spec_replicas: 1,
+            status_replicas: 1,
+            ready_replicas: Some(1),
+            pods: &[],
+            selector_error: None,
+            readings: &[Reading::Values(reading)],
+            queues: &[],
+            latency: None,
+        };
+        let decision = decide(&spec, &circumstances, &state, &observation, now);
+        state = decision.draft.finish().state;
+        (second, decision.group_demand == Some(GroupDemand::Fixed))
+    });
+    let mut afterwards = demands.skip_while(|(_, is_fixed)| !is_fixed);
+    let (end, _) = afterwards.next()?;
+    assert!(afterwards.all(|(_, is_fixed)| is_fixed));
+    Some(end)
+}
+
+#[test]
+fn the_cooldown_of_a_member_with_a_minimum_stands_still_in_an_outage() {
+    assert_eq!(end_of_lingering(0..200), Some(61));
+    // The reading at second 20 counts for one sync, so 35 s have passed before the outage.
+    assert_eq!(end_of_lingering((0..=20).chain(1000..1200)), Some(1027));
+    assert_eq!(end_of_lingering((0..=70).chain(1000..1200)), Some(61));
+}

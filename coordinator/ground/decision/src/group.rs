@@ -18,17 +18,16 @@ pub(super) fn suspends_fallback(order: &GroupOrder, current: i32) -> bool {
 pub(super) fn demand(
     spec: &ScalingSpec,
     observation: &Observation<'_>,
-    draft: &Draft,
+    draft: &mut Draft,
 ) -> GroupDemand {
+    let can_reach_zero = spec.inactive_replicas() == 0 && !spec.pause.scale_in;
+    let cools_down = !can_reach_zero && draft.run_cooldown(spec);
     let facts = &draft.facts;
     // With only cpu and memory, a target always counts as active.
     let can_activate = facts.active.iter().any(Option::is_some);
     let is_active = draft.conditions.iter().any(|condition| {
         condition.kind == ConditionType::Active && condition.status == ConditionStatus::True
     });
-    let can_reach_zero = spec.inactive_replicas() == 0 && !spec.pause.scale_in;
-    let last_active = draft.state().last_active();
-    let cools_down = last_active.is_some_and(|at| facts.at <= at + spec.cooldown);
     if draft.desired() == 0 {
         GroupDemand::Idle
     } else if spec.pause.is_full() || !can_activate {

@@ -3,6 +3,7 @@
 use neap_units::Timestamp;
 
 use crate::explanation::MetricValue;
+use crate::keda::cooldown::Inactivity;
 
 /// The findings of one evaluation. They are neither stored nor shown.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +20,8 @@ pub struct Facts {
     pub active: Vec<Option<bool>>,
     /// The positions of the triggers without a value, with the errors. A fallback is no value.
     pub failures: Vec<(usize, String)>,
+    /// `None` if the target is active, is paused, or does not run.
+    pub(crate) inactivity: Option<Inactivity>,
     /// Whether `behavior.scaleUp` or a pause holds replicas back.
     pub(crate) is_scale_up_held: bool,
     /// `None` if the decision does not depend on the HPA's pace.

@@ -20,7 +20,7 @@ use crate::hpa::normalize::{self, Moving};
 use crate::hpa::rate_limits;
 use crate::inputs::observation::{Observation, total};
 use crate::inputs::trigger_input::TriggerInput;
-use crate::keda::cooldown;
+use crate::keda::cooldown::{self, Inactivity};
 use crate::pace::reversal::Reversal;
 use crate::spec::behavior::is_disabled;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};
@@ -390,8 +390,10 @@ fn decide_inactive(
         && !has_unpolled_trigger(inputs);
     let is_unobserved = has_unread_pods(inputs) || has_unknown_arrivals(builder, inputs);
     if (activity.failed && !ignores_failures) || is_unobserved {
+        builder.facts.inactivity = Some(Inactivity::Unconfirmed);
         return None;
     }
+    builder.facts.inactivity = Some(Inactivity::Observed);
     // The maximum comes first and in a step of its own, because much can delay a deactivation.
     if spec.inactive_replicas() < spec.hpa_min() && current <= spec.max_replicas {
         return deactivate(builder, inputs);
@@ -482,7 +484,7 @@ fn deactivate(
     let spec = builder.spec;
     let current = builder.observation.spec_replicas;
     let to = spec.inactive_replicas();
-    let cooldown_end = cooldown::observe_inactivity(builder);
+    let cooldown_end = cooldown::observe_inactivity(spec, &mut builder.state, builder.now);
     let initial = builder.state.last_active.is_none();
     if spec.pause.scale_in {
         builder.steps.push(Step::paused(Direction::Down, to));

@@ -4,19 +4,32 @@ use std::time::Duration;
 
 use neap_units::Timestamp;
 
-use crate::draft::builder::EvaluationBuilder;
+use crate::draft::Draft;
+use crate::spec::ScalingSpec;
+use crate::state::DecisionState;
 use crate::state::pacing::CooldownWatch;
 
+/// How sure it is that a running target without an active trigger has no work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Inactivity {
+    /// All triggers have been read.
+    Observed,
+    /// A trigger has failed, or has not seen all that it measures.
+    Unconfirmed,
+}
+
 /// Records that all triggers have been read and are inactive. Returns the end of the cooldown.
-pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timestamp {
-    let (spec, now) = (builder.spec, builder.now);
-    let (last_active, may_lack_activity) =
-        (builder.state.last_active, builder.state.may_lack_activity);
-    let watch = &mut builder.state.pacing.cooldown;
-    let extension = match (*watch, last_active) {
+pub(crate) fn observe_inactivity(
+    spec: &ScalingSpec,
+    state: &mut DecisionState,
+    now: Timestamp,
+) -> Timestamp {
+    let last_active = state.last_active;
+    let may_lack_activity = std::mem::take(&mut state.may_lack_activity);
+    let extension = match (state.pacing.cooldown, last_active) {
         // An object that is created again may inherit the watch of its predecessor.
         (Some(watch), None) if watch.at < spec.created_at => Duration::ZERO,
-        (Some(watch), _) if Some(watch.at) > last_active => {
+        (Some(watch), _) if state.has_cooldown_begun() => {
             let unobserved = spec.settings.unobserved(watch.at, now);
             watch.extension.saturating_add(unobserved)
         }
@@ -26,7 +39,27 @@ pub(crate) fn observe_inactivity(builder: &mut EvaluationBuilder<'_>) -> Timesta
         }
         _ => Duration::ZERO,
     };
-    *watch = Some(CooldownWatch { at: now, extension });
+    state.pacing.cooldown = Some(CooldownWatch { at: now, extension });
     let initial_end = spec.created_at + spec.initial_cooldown;
     last_active.map_or(initial_end, |last_active| last_active + spec.cooldown) + extension
+}
+
+impl Draft {
+    /// Runs the cooldown of a target that has a minimum, for which the engine needs none. Returns whether it still lasts.
+    pub fn run_cooldown(&mut self, spec: &ScalingSpec) -> bool {
+        let Some(last_active) = self.state.last_active else {
+            return false;
+        };
+        let (now, end) = (self.facts.at, last_active + spec.cooldown);
+        // Such a target stays inactive for long, and each further observation would be committed.
+        let watch = self.state.pacing.cooldown;
+        if watch.is_some_and(|watch| watch.at > end + watch.extension) {
+            return false;
+        }
+        match self.facts.inactivity {
+            Some(Inactivity::Observed) => now <= observe_inactivity(spec, &mut self.state, now),
+            Some(Inactivity::Unconfirmed) => true,
+            None => now <= end,
+        }
+    }
 }

@@ -343,19 +343,22 @@ async fn writes_of_other_leaders_are_not_resets() {
     );
 }
 
+fn spec_with_cooldown(seconds: u32) -> Value {
+    json!({
+        "minReplicaCount": 0,
+        "cooldownPeriod": seconds,
+        "scaleTargetRef": {"name": "web"},
+        "triggers": [workload_trigger()],
+    })
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cooldown_that_only_the_status_shows_starts_again() {
     let mut test = TestDecider::start().await;
     test.clock.advance(Duration::from_secs(3600));
     test.set_leader(1, 1);
-    let spec = json!({
-        "minReplicaCount": 0,
-        "cooldownPeriod": 900,
-        "scaleTargetRef": {"name": "web"},
-        "triggers": [workload_trigger()],
-    });
     let status = json!({"lastActiveTime": "1970-01-01T00:50:00Z"});
-    test.apply_object("of-keda", &spec, &status);
+    test.apply_object("of-keda", &spec_with_cooldown(900), &status);
     test.observe_replicas(1);
     let term = test.decider.context.term.unwrap();
     let now = test.clock.boottime();
@@ -401,13 +404,7 @@ async fn a_new_leader_gives_a_whole_cooldown_to_a_target_that_the_log_shows_as_a
     let active = Timestamp::from_millis(1_000_000);
     commit_activity(&test, active, active + Duration::from_secs(4));
     test.set_leader(1, 1);
-    let spec = json!({
-        "minReplicaCount": 0,
-        "cooldownPeriod": 30,
-        "scaleTargetRef": {"name": "web"},
-        "triggers": [workload_trigger()],
-    });
-    test.apply_spec("first", &spec);
+    test.apply_spec("first", &spec_with_cooldown(30));
     test.observe_replicas(1);
     let term = test.decider.context.term.unwrap();
     let ends_after = (1..60).find(|_| {
@@ -415,9 +412,39 @@ async fn a_new_leader_gives_a_whole_cooldown_to_a_target_that_the_log_shows_as_a
         let now = test.clock.boottime();
         test.decider.evaluate_target(&key(), &term, now).is_some()
     });
-    // The first reading is that of the second 1, and the cooldown includes its last millisecond.
+    // The cooldown lasts from the first evaluation, after 1 s, until after 31 s. The next one scales to zero.
     assert_eq!(ends_after, Some(32));
     assert_eq!(test.target().term.state.last_active(), Some(active));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn activity_is_committed_at_once_if_it_ends_a_cooldown() {
+    let mut test = TestDecider::start().await;
+    test.clock.advance(Duration::from_secs(3600));
+    let active = Timestamp::from_millis(1_000_000);
+    commit_activity(&test, active, active);
+    test.set_leader(1, 1);
+    test.apply_spec("first", &spec_with_cooldown(30));
+    test.observe_replicas(1);
+    let term = test.decider.context.term.unwrap();
+    test.clock.advance(Duration::from_secs(1));
+    let now = test.clock.boottime();
+    test.decider.evaluate_target(&key(), &term, now);
+    assert!(test.target().term.state.has_cooldown_begun());
+
+    let mut is_committed_after_activity_at = |seconds| {
+        let (target, now) = (test.target(), active + Duration::from_secs(seconds));
+        target.term.committed = target.record();
+        // This is not stored, so it is no reason for a commit.
+        target.term.state.distrust_last_activity();
+        target.term.state.mark_active(now);
+        let (committer, targets) = (&mut test.decider.committer, &test.decider.targets);
+        committer.take_uncommitted();
+        committer.add_if_changed(targets.get(&key()).unwrap(), now);
+        committer.take_uncommitted().changed.contains(&key())
+    };
+    assert!(is_committed_after_activity_at(2));
+    assert!(!is_committed_after_activity_at(3), "it only continues");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

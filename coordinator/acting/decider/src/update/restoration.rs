@@ -26,7 +26,7 @@ pub(super) fn restore_decision_state(
         return;
     };
     let record = recovered_state::continued(record, now, &context.parts);
-    let may_lack_activity = match DecisionState::decode(&record.state) {
+    let may_have_woken = match DecisionState::decode(&record.state) {
         Ok(state) => {
             target.term.state = state;
             target.term.state.distrust_last_activity();
@@ -53,7 +53,7 @@ pub(super) fn restore_decision_state(
             true
         }
     };
-    if may_lack_activity && target.replicas() > 0 {
+    if may_have_woken && target.replicas() > 0 {
         target.term.state.mark_active(now);
     }
 }

@@ -236,7 +236,8 @@ async fn propose(
 
 /// Whether an active target's record differs from the committed one only in its last activity, by less
 /// than [`ACTIVITY_COMMIT_INTERVAL`]. A target that is no longer active is committed at once, because no
-/// later change would commit the end of its activity.
+/// later change would commit the end of its activity. So is one that is active again, because a new leader
+/// would continue the cooldown that the log shows.
 fn only_activity_advanced(
     target: &Target,
     committed: &TargetRecord,
@@ -249,11 +250,14 @@ fn only_activity_advanced(
     let Ok(mut state) = DecisionState::decode(&committed.state) else {
         return false;
     };
+    if state.has_cooldown_begun() {
+        return false;
+    }
     let is_recent = state
         .last_active()
         .is_some_and(|last| now.since(last) < ACTIVITY_COMMIT_INTERVAL);
     state.mark_active(now);
-    is_recent && state == target.term.state
+    is_recent && state.encode() == record.state
 }
 
 /// Returns how many of `changes` fit into one log entry: at least one, if there are any.

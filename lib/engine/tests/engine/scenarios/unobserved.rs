@@ -113,6 +113,17 @@ fn a_cooldown_does_not_begin_in_a_gap() {
 }
 
 #[test]
+fn after_a_failover_the_cooldown_begins_with_the_first_inactive_reading() {
+    // The last request of an HTTP trigger does not tell how long another trigger stayed active.
+    for last_request in [30, 31] {
+        let mut target = busy(0);
+        target.state.distrust_last_activity();
+        target.state.mark_active(at(last_request));
+        assert_eq!(target.run(&[0], 35..200).pop(), Some((76, 0)));
+    }
+}
+
+#[test]
 fn new_activity_ends_the_extension_of_a_cooldown() {
     for active in [100, 101] {
         let mut target = busy(0);
