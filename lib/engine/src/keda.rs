@@ -3,6 +3,6 @@
 //! Its fallbacks and formulas are in [`crate::inputs`], because they apply before the HPA's rules see a value.
 
 pub(crate) mod activation;
-pub(crate) mod cooldown;
+mod cooldown;
 pub mod jobs;
 pub(crate) mod pause;

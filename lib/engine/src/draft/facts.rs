@@ -3,7 +3,6 @@
 use neap_units::Timestamp;
 
 use crate::explanation::MetricValue;
-use crate::keda::cooldown::Inactivity;
 
 /// The findings of one evaluation. They are neither stored nor shown.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,6 +27,15 @@ pub struct Facts {
     pub(crate) hpa_count: Option<i32>,
     /// Only collected with a goal for the latency.
     pub(crate) proposals: Vec<Proposed>,
+}
+
+/// How sure it is that a running target without an active trigger has no work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Inactivity {
+    /// All triggers have been read.
+    Observed,
+    /// A trigger has failed, or has not seen all that it measures.
+    Unconfirmed,
 }
 
 /// What a trigger or the formula has proposed.

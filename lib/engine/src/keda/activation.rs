@@ -10,6 +10,7 @@ use neap_units::MilliValue;
 
 use crate::draft::builder::EvaluationBuilder;
 use crate::draft::evaluation::{Event, EventKind};
+use crate::draft::facts::Inactivity;
 use crate::draft::{Decision, Rules};
 use crate::explanation::condition::{ConditionStatus, ConditionType};
 use crate::explanation::{Bound, Direction, NextCause, Step, reason};
@@ -20,7 +21,7 @@ use crate::hpa::normalize::{self, Moving};
 use crate::hpa::rate_limits;
 use crate::inputs::observation::{Observation, total};
 use crate::inputs::trigger_input::TriggerInput;
-use crate::keda::cooldown::{self, Inactivity};
+use crate::keda::cooldown;
 use crate::pace::reversal::Reversal;
 use crate::spec::behavior::is_disabled;
 use crate::spec::{FirstStep, MetricSpec, ScalingSpec};

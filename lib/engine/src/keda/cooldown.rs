@@ -5,18 +5,10 @@ use std::time::Duration;
 use neap_units::Timestamp;
 
 use crate::draft::Draft;
+use crate::draft::facts::Inactivity;
 use crate::spec::ScalingSpec;
 use crate::state::DecisionState;
 use crate::state::pacing::CooldownWatch;
-
-/// How sure it is that a running target without an active trigger has no work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Inactivity {
-    /// All triggers have been read.
-    Observed,
-    /// A trigger has failed, or has not seen all that it measures.
-    Unconfirmed,
-}
 
 /// Records that all triggers have been read and are inactive. Returns the end of the cooldown.
 pub(crate) fn observe_inactivity(
