@@ -281,6 +281,28 @@ fn each_change_of_a_target_gets_a_line_although_its_replicas_stay() {
     up.wait_for("target", |line| line["triggers"][0]["active"] == true);
 }
 
+#[test]
+fn the_way_back_waits_for_the_reversal_hold() {
+    let at_once = "advanced: {horizontalPodAutoscalerConfig: {behavior: {scaleDown: {stabilizationWindowSeconds: 0}}}}";
+    let scaler = TO_ZERO[0].replace("advanced: {restoreToOriginalReplicaCount: true}", at_once);
+    let scaler = scaler.replace("cooldownPeriod: 0", "minReplicaCount: 3");
+    let up = Up::start_with(&format!("{IDLE}---{scaler}"), &["--reversal-hold=1h"]);
+    let job = |n| up.folder.path().join(format!("spool/job-{n}"));
+    (0..4).for_each(|n| std::fs::write(job(n), "").unwrap());
+    up.wait_for("target", |line| line["replicas"] == 4);
+    (0..4).for_each(|n| std::fs::remove_file(job(n)).unwrap());
+    let text = up.run_until(&["explain", "scaler", "-o", "json"], |text| {
+        let details: Value = serde_json::from_str(text).unwrap();
+        details["latest"].to_string().contains("ReversalHeld")
+    });
+    let details: Value = serde_json::from_str(&text).unwrap();
+    let why = &details["latest"]["evaluation"]["why"];
+    let mut steps = why["steps"].as_array().unwrap().iter();
+    let until = steps.find_map(|step| step["ReversalHeld"]["until"].as_i64());
+    let minutes = (until.unwrap() - why["at"].as_i64().unwrap()) / 60_000;
+    assert!((55..=60).contains(&minutes), "{why}");
+}
+
 fn removing_restores_the_replicas(scaler: &str, while_stopped: bool) {
     let mut up = Up::start(&format!("{IDLE}---{scaler}"));
     up.wait_for("target", |line| {

@@ -347,10 +347,8 @@ fn an_awkward_manifest_stays_text_in_the_plain_output() {
         &format!("'{}' up . --plain", env!("CARGO_BIN_EXE_neap")),
     );
     up.read("the trigger's type", TIMEOUT, |output| {
-        assert!(
-            !output.contains("\u{1b}[2J") && !output.contains('\u{202e}'),
-            "{output:?}"
-        );
+        // The live view, which a terminal gets without the flag, begins with an escape too.
+        assert!(!output.contains(['\u{1b}', '\u{202e}']), "{output:?}");
         output
             .split_once("awkward")
             .is_some_and(|(_, rest)| rest.contains('\n'))

@@ -1,12 +1,12 @@
 //! Each flag of `neap simulate` and `neap tune` has its effect, or the command refuses it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use clap::CommandFactory;
 use serde_json::{Value, json};
 
-use self::Expected::{Effect, Refused};
+use self::Expected::{Asks, Effect, Refused};
 use crate::command::{Command, hpa_on, rabbitmq, run_on, scaled_object};
 use crate::prometheus::{Requests, server};
 
@@ -14,6 +14,8 @@ use crate::prometheus::{Requests, server};
 enum Expected {
     /// With the flag, the command prints, asks for or writes something else than without it.
     Effect,
+    /// With the flag, a query has this text. For a command that depends on the time without it.
+    Asks(&'static str),
     /// The command works without the flag. With it, it fails and names the flag.
     Refused,
 }
@@ -62,7 +64,7 @@ const OF_BOTH: &[Case] = &[
     ("api SINE", "--query other", Refused),
     ("api --load prometheus:URL --to 1790814000 --step 10m", "--from 1790813000", Effect),
     ("api SINE", "--from 1790813000", Refused),
-    ("api --load prometheus:URL --since 20m", "--to 1790814000", Effect),
+    ("api --load prometheus:URL --since 20m", "--to 1790814000", Asks("end=1790814000")),
     ("api SINE", "--to 1790814000", Refused),
     ("api --load prometheus:URL --to 1790814000 --step 10m", "--since 20m", Effect),
     ("api SINE", "--since 20m", Refused),
@@ -221,9 +223,11 @@ impl Setup {
             " -o json"
         };
         let line = format!("{command}{format} {}", self.expand(flags));
-        let mut output = run_on(&self.folder.path().join(manifest), line.trim())?;
-        let has_chart = self.folder.path().join("chart.svg").exists();
+        let result = run_on(&self.folder.path().join(manifest), line.trim());
+        // What a run left behind, also one that failed, would pass for the effect of the next flag.
+        let has_chart = std::fs::remove_file(self.folder.path().join("chart.svg")).is_ok();
         let requests = std::mem::take(&mut *self.requests.lock().unwrap());
+        let mut output = result?;
         write!(output, "{has_chart} {requests:?}").unwrap();
         Ok(output)
     }
@@ -231,15 +235,24 @@ impl Setup {
     fn check(&self, command: &str, own: &[Case]) {
         // Each case has the manifest.
         let mut with_effect = BTreeSet::from(["filename"]);
-        let mut faults = Vec::new();
+        let (mut baselines, mut faults) = (BTreeMap::new(), Vec::new());
         for &(line, flag, expected) in OF_BOTH.iter().chain(own) {
-            let without = self.run(command, line);
+            let baseline = baselines.entry(line).or_insert_with(|| {
+                let first = self.run(command, line);
+                // Otherwise any flag would seem to change something.
+                if !matches!(expected, Asks(_)) {
+                    assert_eq!(self.run(command, line), first, "{line}");
+                }
+                first
+            });
+            let without = baseline.clone();
             let with = self.run(command, &format!("{line} {flag}"));
             let name = flag.split(' ').next().unwrap();
             let is_right = match (expected, &with) {
                 (Effect, Ok(_)) => with != without,
                 (Effect, Err(error)) => error.contains("no cluster in") && with != without,
-                (Refused, Ok(_)) => false,
+                (Asks(text), Ok(output)) => output.contains(text),
+                (Asks(_), Err(_)) | (Refused, Ok(_)) => false,
                 (Refused, Err(error)) => {
                     without.is_ok() && error.contains(name.trim_start_matches('-'))
                 }
@@ -250,7 +263,7 @@ impl Setup {
                     [without.err(), with.err()]
                 ));
             }
-            if matches!(expected, Effect) {
+            if !matches!(expected, Refused) {
                 with_effect.insert(name.trim_start_matches('-'));
             }
         }
