@@ -47,7 +47,7 @@ pub(super) fn cluster_rule(
 
 /// Returns the error that a host in the metadata of `trigger` will get from its ClusterTriggerAuthentication.
 ///
-/// It reads no Secret, so it finds none if the authentication has a parameter that may name that host.
+/// It reads no Secret, file or store, so it finds none if the authentication has a parameter that may name that host.
 pub fn refused_host(
     cache: &ClusterCache,
     namespace: &str,
@@ -57,7 +57,14 @@ pub fn refused_host(
     let authentication = authentication.ok()?;
     let (metadata, spec) = (&authentication.metadata, &authentication.spec.0);
     let mut references = (spec.secret_target_ref.iter()).chain(&spec.config_map_target_ref);
-    if references.any(|reference| names_host(&reference.parameter)) {
+    let has_other_parameters = spec.file_path().is_some()
+        || spec.hashi_corp_vault.is_some()
+        || spec.azure_key_vault.is_some()
+        || spec.gcp_secret_manager.is_some()
+        || spec.aws_secret_manager.is_some()
+        || spec.oauth2.is_some()
+        || spec.azure_service_principal.is_some();
+    if has_other_parameters || references.any(|reference| names_host(&reference.parameter)) {
         return None;
     }
     let HostRule::Shared(allowed) = cluster_rule(cache, namespace, metadata, spec)? else {
