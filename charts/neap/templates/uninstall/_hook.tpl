@@ -131,9 +131,26 @@ spec:
   nodeSelector:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- with .Values.coordinator.tolerations }}
   tolerations:
+    # By default a pod stays on a lost node for 300 s. The first toleration that matches a taint decides.
+    - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
+    - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 0}
+    {{- with .Values.coordinator.tolerations }}
     {{- toYaml . | nindent 4 }}
+    {{- end }}
+  {{- $toleratesAll := false }}
+  {{- range .Values.coordinator.tolerations }}
+  {{- $toleratesAll = or $toleratesAll (not .key) }}
+  {{- end }}
+  {{- /* The next pod could then be put on the lost node. Otherwise this is left out, because Autopilot demands more CPU for it. */}}
+  {{- if $toleratesAll }}
+  affinity:
+    podAntiAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels:
+              {{- include "neap.uninstall.selector" . | nindent 14 }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -49,16 +49,11 @@ metadata:
   {{- include "neap.uninstall.metadata" (list . 2 true) | nindent 2 }}
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
 spec:
-  # A pod that was evicted or killed is replaced, and the next one goes on. One that has refused is not.
+  # The second pod goes on, and the third only starts the coordinators again. A podFailurePolicy would keep a pod on a lost
+  # node from being replaced.
   backoffLimit: 2
-  podFailurePolicy:
-    rules:
-      - action: Count
-        onPodConditions: [{type: DisruptionTarget, status: "True"}]
-      - action: FailJob
-        onExitCodes: {operator: In, values: [1]}
-  # Helm gives up after 300 s. A pod that is stopped before it has finished starts the coordinators again.
-  activeDeadlineSeconds: 290
+  # The hook gives up after 290 s by itself. If its node is lost just before, the next pod still has to run.
+  activeDeadlineSeconds: 600
   # Its log names what it has skipped, and not every tool prints that.
   ttlSecondsAfterFinished: 3600
   template:

@@ -10,19 +10,23 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use kube::{Client, ResourceExt};
 use neap_client::inventory::dynamic_api;
 use neap_client::{if_found, is_forbidden};
 use neap_console::error::CliError;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::hook;
 use super::leftovers::{Action, Leftover, Leftovers};
 use super::release::{COORDINATOR, Release};
 use super::removal::{CHECK_INTERVAL, Writes, await_no_coordinator};
 
-/// Maximum time for the writes of one step in the hook. With the times below, the work ends within the Job's
-/// `activeDeadlineSeconds`.
+/// The age of the hook's Job at which it gives up. Helm stops waiting after 300 s, and then removes nothing.
+const LATEST_END: Duration = Duration::from_secs(290);
+/// So many pods of the hook try the cleanup. The Job allows one more, which only starts the coordinators again.
+const MAX_ATTEMPTS: i32 = 2;
+/// Maximum time for the writes of one step in the hook. With the times below, the work ends before [`LATEST_END`].
 const STEP_OF_HOOK: Duration = Duration::from_secs(30);
 /// Maximum time for the coordinators to end. Their grace period is 30 s.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -76,14 +80,17 @@ pub(super) async fn run(
     interrupted: impl Future<Output = ()>,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
-    let (mut writes, mut ready_by) = (Writes::new(options.dry_run), None);
+    let (mut writes, mut ready_by, mut end_by) = (Writes::new(options.dry_run), None, None);
+    let mut is_spare = false;
     if let Some(name) = options.hook {
-        let Some(age) = hook::age_of_uninstall(client, namespace, name).await? else {
+        let Some(job) = hook::progress_of_uninstall(client, namespace, name).await? else {
             let note = "Nothing was changed, because Argo CD runs this hook also for a deletion that keeps Neap. Run neap cleanup --before-uninstall yourself.";
             return Ok(writeln!(out, "{note}")?);
         };
         writes.time_limit = STEP_OF_HOOK;
-        ready_by = Some(Instant::now() + LATEST_READY.saturating_sub(age));
+        let at_age = |latest: Duration| Some(Instant::now() + latest.saturating_sub(job.age));
+        (ready_by, end_by) = (at_age(LATEST_READY), at_age(LATEST_END));
+        is_spare = job.failed_pods >= MAX_ATTEMPTS;
     }
     let Some(release) = Release::read(client, namespace).await? else {
         let missing = format!(
@@ -105,9 +112,17 @@ pub(super) async fn run(
         problems: BTreeSet::new(),
         notes: BTreeSet::new(),
     };
+    if is_spare {
+        let error =
+            CliError::client("the earlier pods of the hook have failed; their logs say why");
+        return Err(cleanup.give_up(&error).await);
+    }
     let result = tokio::select! {
         biased;
         () = interrupted => Err(CliError::client("the cleanup was interrupted")),
+        Some(()) = OptionFuture::from(end_by.map(sleep_until)) => {
+            Err(CliError::client("the cleanup has not ended in the time that Helm waits"))
+        }
         result = Box::pin(cleanup.check_and_clean(out)) => result,
     };
     match result {
@@ -122,6 +137,9 @@ impl Cleanup<'_> {
             "StatefulSet {}/{COORDINATOR}: scaled to 0",
             self.release.namespace
         );
+        if self.options.hook.is_some() {
+            hook::await_no_predecessor(self.client, &self.release.namespace).await?;
+        }
         self.release.stop(true).await?;
         if self.options.dry_run {
             writeln!(out, "{stopped} (dry run)")?;
@@ -131,7 +149,12 @@ impl Cleanup<'_> {
         self.release.stop(false).await?;
         writeln!(out, "{stopped}")?;
         await_no_coordinator(self.client, Some(&self.release.namespace), STOP_TIMEOUT).await?;
-        Box::pin(self.clean(out)).await
+        Box::pin(self.clean(out)).await?;
+        // The hook's node may still be lost before the Job knows of its end.
+        match self.options.hook {
+            Some(_) => Ok(()),
+            None => self.release.forget_stop().await,
+        }
     }
 
     /// Sends each write as a dry run, and decides which namespaces are skipped.

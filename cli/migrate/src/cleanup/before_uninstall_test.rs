@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::Method;
 use kube::Client;
+use neap_console::clock::CommandClock;
 use neap_fakes::hpas::adopted;
 use neap_fakes::{ApiServer, status};
 use serde_json::{Value, json};
@@ -112,7 +113,7 @@ fn coordinators(server: &ApiServer) -> Vec<Value> {
     let writes = writes(server).into_iter();
     let writes = writes.filter(|sent| sent.path.starts_with(COORDINATOR));
     writes
-        .map(|sent| sent.body["spec"]["replicas"].clone())
+        .filter_map(|sent| sent.body["spec"].get("replicas").cloned())
         .collect()
 }
 
@@ -381,19 +382,23 @@ async fn an_interrupted_cleanup_starts_the_coordinators_again() {
     assert_eq!(coordinators(&server), [0, 3]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_run_after_a_killed_one_finishes_or_restores_the_former_replicas() {
-    let (server, client) = one_port();
-    let killed = tokio::time::timeout(Duration::from_secs(10), clean(&client, Options::default()));
+/// Leaves the coordinators as a run does that is killed after it has stopped them.
+async fn kill_a_run(server: &ApiServer, client: &Client) {
+    let killed = tokio::time::timeout(Duration::from_secs(10), clean(client, Options::default()));
     assert!(killed.await.is_err());
-    let stop = writes(&server).remove(0);
+    let stop = writes(server).remove(0);
     let sets =
         kube::Api::<k8s_openapi::api::apps::v1::StatefulSet>::namespaced(client.clone(), "neap");
     let mut set = json!(sets.get("neap-coordinator").await.unwrap());
     set["spec"]["replicas"] = json!(0);
     set["metadata"]["managedFields"] = json!([{"manager": stop.parameter("fieldManager")}]);
     server.get(COORDINATOR, set);
+}
 
+#[tokio::test(start_paused = true)]
+async fn the_run_after_a_killed_one_finishes_or_restores_the_former_replicas() {
+    let (server, client) = one_port();
+    kill_a_run(&server, &client).await;
     let (out, error) = clean(&client, Options::default()).await;
     assert_eq!(error, "");
     assert!(out.contains("web-neap-ipv4: deleted"), "{out}");
@@ -434,9 +439,50 @@ async fn an_install_without_coordinators_or_crds_can_be_removed() {
 async fn a_late_hook_does_not_wait_for_pods() {
     let (server, client) = one_port();
     let began = Instant::now();
-    let (out, _) = clean(&client, hook(&server, "helm", "2000-01-01T00:00:00Z")).await;
+    let created = CommandClock::start().started_at - Duration::from_secs(200);
+    let (out, _) = clean(&client, hook(&server, "helm", &created.to_string())).await;
     assert!(out.contains("web-neap-ipv4: deleted"), "{out}");
     assert!(began.elapsed() < Duration::from_secs(15));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_that_helm_no_longer_waits_for_only_starts_the_coordinators() {
+    let (server, client) = one_port();
+    kill_a_run(&server, &client).await;
+    let before = writes(&server).len();
+    let (_, error) = clean(&client, hook(&server, "helm", "2000-01-01T00:00:00Z")).await;
+    assert!(error.contains("in the time that Helm waits"), "{error}");
+    assert_eq!(coordinators(&server), [0, 3]);
+    assert_eq!(writes(&server).len(), before + 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_pod_of_the_hook_only_starts_the_coordinators() {
+    let (server, client) = one_port();
+    kill_a_run(&server, &client).await;
+    let options = hook_of_helm(&server);
+    let job =
+        json!({"metadata": {"managedFields": [{"manager": "helm"}]}, "status": {"failed": 2}});
+    server.get("/apis/batch/v1/namespaces/neap/jobs/hook", job);
+    let (_, error) = clean(&client, options).await;
+    assert!(error.contains("their logs say why"), "{error}");
+    assert_eq!(coordinators(&server), [0, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_whose_predecessor_is_on_a_lost_node_starts_the_coordinators() {
+    let (server, client) = one_port();
+    kill_a_run(&server, &client).await;
+    let lost =
+        json!({"namespace": "neap", "name": "lost", "deletionTimestamp": "2000-01-01T00:00:00Z"});
+    let pods = json!([{"metadata": {"name": "itself"}}, {"metadata": lost}]);
+    server.get(PODS, json!({"metadata": {}, "items": pods}));
+    let (_, error) = clean(&client, hook_of_helm(&server)).await;
+    assert!(
+        error.contains("the hook's earlier pod neap/lost"),
+        "{error}"
+    );
+    assert_eq!(coordinators(&server), [0, 3]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,26 +2,54 @@
 
 use std::time::Duration;
 
+use k8s_openapi::api::batch::v1::Job;
+use kube::api::ObjectMeta;
 use kube::{Client, ResourceExt};
 use neap_client::from_api;
-use neap_client::inventory::{metadata_api, resource};
+use neap_client::inventory::typed_api;
 use neap_console::clock::CommandClock;
 use neap_console::error::CliError;
 
+use super::removal::await_end_of_pods;
+
 /// Selects the hook's objects in Neap's namespace. They outlast it, for its log and for a restart of the coordinators.
 pub(super) const SELECTOR: &str = "app.kubernetes.io/name=neap-uninstall";
+/// Maximum time for an evicted pod of the hook to end. Its grace period is 30 s.
+const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Returns the age of the Job, or `None` if the Job does not mean that Neap is being removed: Argo CD also creates it when
+/// Waits until no pod of the hook is terminating. Such a pod may still start the coordinators again. And while it exists,
+/// as on a lost node, the Job cannot complete, so Helm would not go on after the cleanup.
+pub(super) async fn await_no_predecessor(client: &Client, namespace: &str) -> Result<(), CliError> {
+    let is_terminating = |pod: &ObjectMeta| pod.deletion_timestamp.is_some();
+    let pods = (SELECTOR, "the hook's earlier pod");
+    await_end_of_pods(
+        client,
+        Some(namespace),
+        pods,
+        is_terminating,
+        PREDECESSOR_TIMEOUT,
+    )
+    .await
+}
+
+/// How far the hook's Job has got.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Progress {
+    pub(super) age: Duration,
+    pub(super) failed_pods: i32,
+}
+
+/// Returns the progress of the Job, or `None` if the Job does not mean that Neap is being removed: Argo CD also creates it when
 /// an Application is deleted without its objects.
 ///
 /// # Errors
 /// Its creator may know no hooks, and have created it with a new install.
-pub(super) async fn age_of_uninstall(
+pub(super) async fn progress_of_uninstall(
     client: &Client,
     namespace: &str,
     name: &str,
-) -> Result<Option<Duration>, CliError> {
-    let jobs = metadata_api(client, &resource("batch/v1", "Job"), Some(namespace));
+) -> Result<Option<Progress>, CliError> {
+    let jobs = typed_api::<Job>(client, Some(namespace));
     let job = jobs.get(name).await.map_err(from_api)?;
     let writers = job.managed_fields().iter();
     let writers = writers.filter(|entry| entry.subresource.is_none());
@@ -38,7 +66,8 @@ pub(super) async fn age_of_uninstall(
     }
     let now = CommandClock::start().started_at;
     let created = job.creation_timestamp().map_or(now, |time| time.0);
-    Ok(Some(
-        now.duration_since(created).try_into().unwrap_or_default(),
-    ))
+    Ok(Some(Progress {
+        age: now.duration_since(created).try_into().unwrap_or_default(),
+        failed_pods: job.status.and_then(|status| status.failed).unwrap_or(0),
+    }))
 }

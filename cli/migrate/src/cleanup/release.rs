@@ -8,7 +8,7 @@ use kube::{Api, Client, ResourceExt};
 use neap_client::inventory::{setting, typed_api};
 use neap_client::{from_api, if_found};
 use neap_console::error::CliError;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::removal::CHECK_INTERVAL;
@@ -71,20 +71,29 @@ impl Release {
     pub(super) async fn stop(&mut self, dry_run: bool) -> Result<(), CliError> {
         // A write without an answer may have been applied.
         self.is_stopped |= !dry_run;
-        let params = PatchParams {
-            dry_run,
-            field_manager: Some(format!("{STOPPED_FROM}{}", self.replicas)),
-            ..PatchParams::default()
-        };
-        self.scale(0, &params).await
+        self.apply(json!({"replicas": 0}), dry_run).await
+    }
+
+    /// Gives up the ownership of the replicas, with which a server-side apply of the chart would conflict. They stay at zero.
+    pub(super) async fn forget_stop(&self) -> Result<(), CliError> {
+        self.apply(json!({}), false).await
+    }
+
+    /// A Scale omits zero replicas, so only an apply records a field manager for them.
+    async fn apply(&self, spec: Value, dry_run: bool) -> Result<(), CliError> {
+        let mut params = PatchParams::apply(&format!("{STOPPED_FROM}{}", self.replicas)).force();
+        params.dry_run = dry_run;
+        let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": spec});
+        self.scale(&Patch::Apply(scale), &params).await
     }
 
     /// Gives the coordinators their replicas back, and returns their state in words.
     pub(super) async fn restart(&self) -> String {
         let (namespace, replicas) = (&self.namespace, self.replicas);
+        let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
         let attempts = async {
             for _ in 0..RESTART_ATTEMPTS {
-                if self.scale(replicas, &PatchParams::default()).await.is_ok() {
+                if self.scale(&patch, &PatchParams::default()).await.is_ok() {
                     return true;
                 }
                 sleep(CHECK_INTERVAL).await;
@@ -99,9 +108,8 @@ impl Release {
         }
     }
 
-    async fn scale(&self, replicas: i32, params: &PatchParams) -> Result<(), CliError> {
-        let patch = Patch::Merge(json!({"spec": {"replicas": replicas}}));
-        let scaled = self.sets.patch_scale(COORDINATOR, params, &patch).await;
+    async fn scale(&self, patch: &Patch<Value>, params: &PatchParams) -> Result<(), CliError> {
+        let scaled = self.sets.patch_scale(COORDINATOR, params, patch).await;
         scaled.map(drop).map_err(from_api)
     }
 }

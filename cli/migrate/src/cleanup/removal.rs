@@ -6,7 +6,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use futures::future::join_all;
-use kube::api::{DeleteParams, Patch, Preconditions};
+use kube::api::{DeleteParams, ObjectMeta, Patch, Preconditions};
 use kube::{Client, ResourceExt};
 use neap_client::hpa::full_name;
 use neap_client::inventory::{self, metadata_api, resource};
@@ -34,16 +34,28 @@ pub(super) async fn await_no_coordinator(
     named: Option<&str>,
     timeout: Duration,
 ) -> Result<(), CliError> {
-    let pods = metadata_api(client, &resource("v1", "Pod"), named);
+    let pods = (COORDINATOR_SELECTOR, "the coordinator");
+    await_end_of_pods(client, named, pods, |_| true, timeout).await
+}
+
+/// Waits until no pod that matches `selector` is `awaited`. The error calls such a pod `what`.
+pub(super) async fn await_end_of_pods(
+    client: &Client,
+    namespace: Option<&str>,
+    (selector, what): (&str, &str),
+    awaited: fn(&ObjectMeta) -> bool,
+    timeout: Duration,
+) -> Result<(), CliError> {
+    let pods = metadata_api(client, &resource("v1", "Pod"), namespace);
     let deadline = Instant::now() + timeout;
     loop {
-        let running = inventory::list_if_served(&pods, Some(COORDINATOR_SELECTOR)).await?;
-        let Some(pod) = running.first() else {
+        let running = inventory::list_if_served(&pods, Some(selector)).await?;
+        let Some(pod) = running.iter().find(|pod| awaited(&pod.metadata)) else {
             return Ok(());
         };
         if Instant::now() >= deadline {
             return Err(CliError::client(format!(
-                "the coordinator {} is still running after {} s; delete this pod, with --force if its node is gone",
+                "{what} {} is still running after {} s; delete this pod, with --force if its node is gone",
                 full_name(pod),
                 timeout.as_secs()
             )));

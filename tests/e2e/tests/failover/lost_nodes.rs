@@ -1,4 +1,4 @@
-//! One coordinator is silent and another one is replaced, on three nodes with `emptyDir` volumes.
+//! One coordinator is silent and another one is replaced, or an uninstall loses its node, on three nodes with `emptyDir` volumes.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use neap_e2e::{Bed, COORDINATOR, Coordinator, NEAP, Undo, ready_if, until};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::losses::{await_no_leader, check_recovered};
 use crate::release::{apply_definitions, bed_command, kubectl, run, upgrade};
@@ -20,9 +20,9 @@ fn node_of(coordinator: &Coordinator) -> &str {
         .unwrap_or_default()
 }
 
-/// Disconnects the node of a coordinator. Returns the action that connects it again.
-fn disconnect_node(coordinator: &Coordinator) -> Result<Undo> {
-    let node = node_of(coordinator).to_owned();
+/// Disconnects a node. Returns the action that connects it again.
+fn disconnect_node(node: &str) -> Result<Undo> {
+    let node = node.to_owned();
     let set_link = move |state: &str| run(Command::new("ip").args(["link", "set", &node, state]));
     set_link("down")?;
     Ok(Undo::new(async move || set_link("up")))
@@ -177,7 +177,7 @@ async fn zz_a_silent_node_holds_up_an_update_and_a_second_loss_is_recovered() ->
     // An update begins with the last pod.
     all.sort_by_key(Coordinator::name);
     let (silent, survivor, replaced) = (&all[0], &all[1], &all[2]);
-    let reconnect = disconnect_node(silent)?;
+    let reconnect = disconnect_node(node_of(silent))?;
     let needed = || async {
         let mut pods = bed.pods(NEAP, "neap.dev/quorum=needed").await?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
@@ -260,7 +260,7 @@ async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Res
     all.sort_by_key(Coordinator::name);
     let (silent, survivor, replaced) = (&all[0], &all[1], &all[2]);
     apply_definitions()?;
-    let reconnect = disconnect_node(silent)?;
+    let reconnect = disconnect_node(node_of(silent))?;
     upgrade(&["--set", "image.tag=test"])?;
     // The labels of the needed pods hold the update up.
     kubectl(&format!(
@@ -277,4 +277,49 @@ async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Res
     reconnect.run().await?;
     kubectl("rollout status statefulset/neap-coordinator --timeout=4m")?;
     check_writes(targets, [silent, replaced], since).await
+}
+
+/// The suite runs this after the others, because it removes Neap.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a bed with three nodes: tests/run failover"]
+async fn zzz_an_uninstall_that_loses_its_node_leaves_neap_running() -> Result<()> {
+    let mut targets = Targets::start("lost-hook").await?;
+    let bed = targets.bed.clone();
+    bed.await_healthy(COORDINATORS, MINUTE).await?;
+    // The hook waits for this pod, so the fault comes while the coordinators are stopped.
+    let set_finalizers = |finalizers: Value| {
+        let patch = json!({"metadata": {"finalizers": finalizers}});
+        bed.merge("v1", "Pod", NEAP, "neap-coordinator-0", patch)
+    };
+    set_finalizers(json!(["neap.dev/test"])).await?;
+    let uninstall = || -> Result<Command> {
+        let mut helm = bed_command("NEAP_BED_HELM")?;
+        helm.args(["uninstall", "neap", "--namespace", NEAP]);
+        Ok(helm)
+    };
+    // Helm cannot succeed, so the test does not wait its 300 s.
+    let mut first = uninstall()?.arg("--timeout=60s").spawn()?;
+    bed.await_replicas("StatefulSet", NEAP, COORDINATOR, MINUTE, |n| n == 0)
+        .await?;
+    let hook = bed.pods(NEAP, "job-name=neap-uninstall").await?.remove(0);
+    let node = hook.spec.and_then(|spec| spec.node_name);
+    let reconnect = disconnect_node(&node.context("the hook has no node")?)?;
+    let lost_at = Timestamp::now();
+    set_finalizers(Value::Null).await?;
+
+    bed.await_replicas("StatefulSet", NEAP, COORDINATOR, 3 * MINUTE, |n| n == 3)
+        .await?;
+    let stopped_for = Timestamp::now().duration_since(lost_at).as_secs_f64();
+    println!("observed: the coordinators were started {stopped_for:.0} s after the loss");
+    ensure!(!first.wait()?.success());
+    targets.increase_load().await?;
+    until("a scale write", 3 * MINUTE, || async {
+        ready_if(first_write(&bed, &[], lost_at)?, Option::is_some)
+    })
+    .await?;
+
+    reconnect.run().await?;
+    run(uninstall()?.arg("--wait"))?;
+    bed.drop_namespace(targets.ns).await;
+    Ok(())
 }

@@ -165,7 +165,8 @@ async fn uninstall(bed: &Bed) -> Result<String> {
         ready_if(pods.len(), |n| *n == 0)
     })
     .await?;
-    kubectl(&format!("-n {NEAP} logs job/neap-uninstall")).await
+    let pods = "-l job-name=neap-uninstall --prefix --tail=-1 --ignore-errors";
+    kubectl(&format!("-n {NEAP} logs {pods}")).await
 }
 
 /// Checks that all of `ASLEEP` and `WARM` runs without Neap.
