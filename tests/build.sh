@@ -35,11 +35,11 @@ fi
 # Not --all-targets, which also builds a test program for each target that has no tests.
 all_targets=(--bins --tests --examples --bench '*')
 # All but the programs for beds, loads and simulations. No dependency loses a feature by that, so both selections share a build.
-product_packages=(--workspace --exclude=neap-{e2e,judge,load,sim})
+product_packages=(--workspace --exclude=neap-{e2e,judge,load,runner,sim})
 
 # build_for_beds [TARGET OPTION]...: builds these targets, such as --bin neap-agent. Without an option: all programs, and
 # the tests that run on beds.
 build_for_beds() {
   [ $# -gt 0 ] || set -- --bins --test failover --test kube --test workloads
-  (cd "$neap_root" && cargo build "${build_options[@]}" ${shared_features[@]+"${shared_features[@]}"} "$@" --quiet)
+  (cd "$neap_root" && off_the_clock cargo build "${build_options[@]}" ${shared_features[@]+"${shared_features[@]}"} "$@" --quiet)
 }

@@ -13,6 +13,11 @@ jobs:
     uses: ./.github/workflows/test.yaml
     with:
       command: .ci/run
-      base: ${{ github.event.pull_request.base.sha || github.event.before }}
       # Enough for two cores and an empty cache.
       minutes: 180
+
+  stale:
+    uses: ./.github/workflows/suites.yaml
+    with:
+      list: --stale
+      run: .ci/run

@@ -8,39 +8,17 @@ on:
 permissions:
   contents: read
 jobs:
-  list:
-    runs-on: ubuntu-24.04
-    outputs:
-      suites: ${{ steps.list.outputs.suites }}
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - id: list
-        shell: bash
-        run: |
-          suites=$(tests/run --list=extra | jq -cenR '[inputs] | select(length > 0)')
-          echo "suites=$suites" >>"$GITHUB_OUTPUT"
-
-  suite:
-    needs: list
-    strategy:
-      fail-fast: false
-      matrix:
-        arguments: ${{ fromJSON(needs.list.outputs.suites) }}
-    uses: ./.github/workflows/test.yaml
+  every:
+    uses: ./.github/workflows/suites.yaml
     with:
-      command: CARGO_TARGET_DIR=~/.cache/neap/target tests/run ${{ matrix.arguments }}
+      list: --list=extra
+      # Without --ci, a suite has longer series and new inputs.
+      run: CARGO_TARGET_DIR=~/.cache/neap/target tests/run
 
   without-root:
     uses: ./.github/workflows/test.yaml
     with:
       command: useradd --create-home newcomer && cp -a . /tmp/neap && chown -R newcomer /tmp/neap && runuser -u newcomer /tmp/neap/tests/run
-
-  comparisons:
-    uses: ./.github/workflows/test.yaml
-    with:
-      command: NEAP_OPTIMISED=1 tests/run comparisons
 
   install-release:
     uses: ./.github/workflows/test.yaml

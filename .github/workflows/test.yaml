@@ -6,9 +6,6 @@ on:
       command:
         type: string
         required: true
-      base:
-        description: The commit with which .ci/run compares the changed paths
-        type: string
       kubernetes:
         description: The test bed's version of Kubernetes
         type: string
@@ -29,7 +26,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          # The tests compare with earlier commits, and build the releases.
+          # The tests build the releases.
           fetch-depth: 0
           persist-credentials: false
       - name: Make room for the builds
@@ -44,20 +41,17 @@ jobs:
       - name: ${{ inputs.command }}
         env:
           COMMAND: ${{ inputs.command }}
-          NEAP_BASE: ${{ inputs.base }}
           NEAP_KUBERNETES: ${{ inputs.kubernetes }}
         run: |
-          # The commit before a first or forced push is not in the history.
-          git cat-file -e "$NEAP_BASE^{commit}" 2>/dev/null || unset NEAP_BASE
           sudo modprobe --all br_netfilter overlay
           mkdir -p ~/.cache/neap
           docker run --rm --init --privileged --cgroupns host --volume /tmp --volume /dev:/dev --volume /lib/modules:/lib/modules:ro \
-            --volume "$PWD:/neap" --workdir /neap --env CI --env NEAP_BASE --env NEAP_KUBERNETES --env CARGO_INCREMENTAL=0 \
+            --volume "$PWD:/neap" --workdir /neap --env CI --env NEAP_KUBERNETES --env CARGO_INCREMENTAL=0 \
             --volume "$HOME/.cache/neap:/root/.cache/neap" "$IMAGE" bash -c "git config --system safe.directory /neap && $COMMAND"
       # Only main's cache is shared with other branches. Neap's own crates are built again in each new checkout.
       - id: prune
         name: Keep only the builds of dependencies
-        if: github.event_name == 'push' && github.ref == 'refs/heads/main' && steps.cache.outputs.cache-hit != 'true'
+        if: inputs.command == '.ci/run' && github.event_name == 'push' && github.ref == 'refs/heads/main' && steps.cache.outputs.cache-hit != 'true'
         run: |
           sudo chown -R "$USER" ~/.cache/neap
           cd ~/.cache/neap/target/debug

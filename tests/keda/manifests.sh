@@ -62,14 +62,12 @@ YAML
 part_manifests() {
   can_run "keda --manifests" NEAP_MANIFESTS || return
   need_packages mariadbd:mariadb-server
-  build_programs --test workloads
   # A new route keeps its workload for one cooldown, which passes while the other manifests are tested.
   apply_manifest http-podinfo.yaml
   cloud_manifests
   hpa_manifest
   # 3 and 8 rows in MySQL give 1 and 2 replicas, and cpu works beside cron.
-  cargo_in_bed --test workloads -- --ignored manifests:: | tee "$BED/cargo.log"
-  count_cargo "$BED/cargo.log"
+  with_bed_tests workloads run_rust_tests --run-ignored only manifests::
   check "the empty queue scales to zero after the default cooldown" \
     k -n users wait --for 'jsonpath={.spec.replicas}=0' --timeout 420s deployment/keda-servicebus
   http_manifest

@@ -4,6 +4,7 @@ import functools
 import json
 import re
 import subprocess
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -40,8 +41,10 @@ def command_faults(words: list[str], root: Path, neap: Path) -> Iterator[str]:
             keys = re.findall(r"(?:^|,)([\w.]+)=", values)
             yield from (f"the chart has no value {key}" for key in keys if not is_chart_value(key, root))
     elif program == "tests/run":
+        table = tomllib.loads((root / "tests/suites.toml").read_text())["suite"]
+        known = {"changed", *(suite["name"].split()[0] for suite in table)}
         suites = [word for word in arguments if re.fullmatch(r"[a-z][a-z0-9-]*", word)]
-        yield from (f"there is no suite {suite}" for suite in suites if not (root / "tests/suites" / suite).is_file())
+        yield from (f"there is no suite {suite}" for suite in suites if suite not in known)
     elif re.fullmatch(r"(tests|charts)/[a-z0-9_./-]+", program) and not (root / program).exists():
         yield "there is no such file"
 

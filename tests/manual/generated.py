@@ -1,6 +1,7 @@
 """The parts of pages that are generated. Each stands between the lines BEGIN and END."""
 
 import re
+import subprocess
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -21,6 +22,8 @@ def expected_pages(root: Path, neap: Path) -> Iterator[pages.Page]:
     parts[root / "docs/reference/values.md"] = value_sections((root / "charts/neap/values.yaml").read_text())
     parts[root / "docs/reference/conditions.md"] = "\n".join(condition_sections(conditions.source(root)))
     parts[root / "docs/reference/annotations.md"] = "\n".join(annotation_sections(root))
+    parts[root / "CONTRIBUTING.md"] = suite_table(root, "gate")
+    parts[root / "tests/README.md"] = suite_table(root, "changed")
     for path, part in parts.items():
         before, _, rest = path.read_text().partition(BEGIN)
         if END not in rest:
@@ -31,6 +34,10 @@ def expected_pages(root: Path, neap: Path) -> Iterator[pages.Page]:
 def table(head: list[str], rows: Iterable[Iterable[str]]) -> str:
     first, *others = (f"| {' | '.join(row)} |\n" for row in [head, *rows])
     return first + "|---" * len(head) + "|\n" + "".join(others)
+
+
+def suite_table(root: Path, tier: str) -> str:
+    return subprocess.run([root / "tests/run", f"--list={tier}.md"], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 def required_fields(page: pages.Page) -> str:

@@ -6,6 +6,9 @@
 tools_source=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 tools_cache=${NEAP_CACHE:-$HOME/.cache/neap}/tools
 
+# off_the_clock COMMAND...: runs a build or an install, whose time does not count towards the deadline of the suite.
+off_the_clock() { { flock --shared 8 && "$@" 8>&-; } 8>>"${NEAP_CLOCK:-/dev/null}"; }
+
 # need_packages PROGRAM:PACKAGE...: installs the Debian packages of missing programs, if run by root.
 need_packages() {
   local pair missing=()
@@ -21,7 +24,7 @@ need_packages() {
   elif [ "$EUID" -ne 0 ]; then
     echo "missing packages, which root has to install: ${missing[*]}" >&2
   else
-    "$tools_source/install-packages" "${missing[@]}" >&2
+    off_the_clock "$tools_source/install-packages" "${missing[@]}" >&2
   fi
 }
 
@@ -34,10 +37,10 @@ install_once() {
   mkdir -p "$folder" || return
   (
     # Suites run side by side.
-    flock 9
+    off_the_clock flock 9
     [ ! -e "$folder/installed" ] || exit 0
     echo "installing ${folder##*/}"
-    timeout --foreground 900 "$@" 9>&- && touch "$folder/installed"
+    off_the_clock timeout --foreground 900 "$@" 9>&- && touch "$folder/installed"
   ) 9>"$folder.lock" >&2
 }
 

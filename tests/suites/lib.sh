@@ -5,8 +5,9 @@ export NEAP_OPTIMISED=${NEAP_OPTIMISED:-}
 # shellcheck source=tests/build.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../build.sh"
 . "$neap_root/tests/suites/evidence.sh"
+. "$neap_root/tests/suites/rust-tests.sh"
 passed=0 failed=0 skipped=0
-# With NEAP_SHORT, suites repeat their faults less often and leave out the slowest parts. tests/run sets it for CI's suites.
+# With NEAP_SHORT, suites repeat their faults less often and leave out the slowest parts. tests/run sets it with --ci and for "changed".
 
 # at_exit COMMAND: runs the command when the suite ends. The last registered command runs first.
 exits=
@@ -18,6 +19,9 @@ use_own_registry() {
   XDG_RUNTIME_DIR=$(mktemp -d) && export XDG_RUNTIME_DIR && at_exit "rm -rf '$XDG_RUNTIME_DIR'"
 }
 
+# indent: prints the last lines of a failure's output, so that tests/run can tell them from what follows.
+indent() { tail -n 60 | sed 's/^/      /'; }
+
 # check NAME COMMAND...: runs a command, and prints its output only if it fails. Then it fails too.
 check() {
   local name=$1 out
@@ -28,7 +32,7 @@ check() {
   else
     failed=$((failed + 1))
     echo "FAIL  $name"
-    printf '%s\n' "$out" | tail -n 60
+    indent <<<"$out"
     return 1
   fi
 }
@@ -42,20 +46,10 @@ give_up() {
 }
 
 # leave_out WHAT REASON: counts a test that cannot run on this machine as skipped; tests/run lists it at its end. In CI it
-# counts as failed, unless CONTRIBUTING.md names it.
+# counts as failed, unless the table of suites allows it.
 leave_out() {
-  if [ -z "${NEAP_CI:-}${CI:-}" ] || ci_may_skip "$1"; then
-    skipped=$((skipped + 1))
-    echo "skipped: $1: $2"
-  else
-    failed=$((failed + 1))
-    echo "FAIL  CI may not skip $1: $2"
-  fi
-}
-
-# ci_may_skip WHAT: succeeds if the first column of the table in CONTRIBUTING.md has this name.
-ci_may_skip() {
-  [[ $(sed -n '/^### What CI may skip$/,/^#/p' "$neap_root/CONTRIBUTING.md" | cut -sd'|' -f2) == *"\`$1\`"* ]]
+  skipped=$((skipped + 1))
+  echo "skipped: $1: $2"
 }
 
 # is_missing NEED: succeeds, and prints the reason, if this machine lacks something: a program, a variable NEAP_*, or one
@@ -68,8 +62,8 @@ is_missing() {
         echo "needs the right to create namespaces"
       ;;
     bed) is_missing root || is_missing go || is_missing namespaces ;;
+    'a bed') [ -z "${bed_name:-}" ] && echo "needs a bed" ;;
     checkout) ! git -C "$neap_root" ls-files --error-unmatch Cargo.toml >/dev/null 2>&1 && echo "needs a checkout of git" ;;
-    keda) [ -z "${NEAP_KEDA:-}" ] && echo "needs KEDA's programs and chart in NEAP_KEDA; see tests/suites/real-keda.sh" ;;
     cgroups)
       is_missing root || is_missing namespaces ||
         { ! grep -q ' /sys/fs/cgroup[^ ]* cgroup2\? rw' /proc/mounts && echo "needs writable cgroups in /sys/fs/cgroup"; }
@@ -88,31 +82,27 @@ is_missing() {
   esac
 }
 
-# can_run WHAT NEED...: succeeds if this machine has all that is needed. Otherwise it counts WHAT as skipped.
-can_run() {
-  local need reason
-  for need in "${@:2}"; do
+# lacks NEED...: succeeds, and prints the reason, if this machine lacks one of them. Installs Go and micromamba first.
+lacks() {
+  local need
+  for need in "$@"; do
     case $need in
       go | bed) need_go ;;
       micromamba) need_micromamba ;;
     esac
-    reason=$(is_missing "$need") || continue
-    leave_out "$1" "$reason"
-    return 1
+    ! is_missing "$need" || return 0
   done
+  return 1
 }
 
-# count_cargo FILE: adds up the "test result:" lines of cargo test. A program that crashes or does not compile prints no
-# such line. That is a failure, and so is a run without any test.
-count_cargo() {
-  local ok bad
-  ok=$(sed -n 's/^test result: .* \([0-9]*\) passed; .*/\1/p' "$1" | awk '{n += $1} END {print n + 0}')
-  bad=$(sed -n 's/^test result: .* \([0-9]*\) failed; .*/\1/p' "$1" | awk '{n += $1} END {print n + 0}')
-  if [ "$bad" -eq 0 ] && { [ "$ok" -eq 0 ] || grep -qE '^error: ((doc)?test failed|could not compile)' "$1"; }; then
-    bad=1
-    echo "FAIL  cargo test ran no test, or did not finish"
-  fi
-  passed=$((passed + ok)) failed=$((failed + bad))
+# can_run WHAT NEED...: succeeds if this machine has all that is needed. Otherwise it counts WHAT as skipped.
+can_run() {
+  local reason
+  # Not in a subshell, because an install extends PATH.
+  lacks "${@:2}" >/dev/null || return 0
+  reason=$(lacks "${@:2}")
+  leave_out "$1" "$reason"
+  return 1
 }
 
 # count_suite COMMAND...: runs another suite, and adds the numbers of its closing line. Without one, it has failed.
@@ -128,20 +118,26 @@ count_suite() {
   passed=$((passed + ${ok:-0})) failed=$((failed + ${bad:-1})) skipped=$((skipped + ${left_out:-0}))
 }
 
-# ignored_tests: prints "NAME REASON" for each Rust test that has the attribute "ignore".
-ignored_tests() {
-  find "$neap_root" -mindepth 1 \( -name '.*' -o -path '*/target/debug' \) -prune -o -name '*.rs' -exec awk '
-    /^ *#\[ignore/ { split($0, parts, "\""); reason = parts[2]; is_ignored = 1 }
-    is_ignored && sub(/^ *(async )?fn /, "") { sub(/\(.*/, ""); print $0, reason; is_ignored = 0 }' {} + | sort
+bed_tools=$neap_root/tests/bed
+
+# enter_bed [NAME]: reads the environment of a bed, by default of the one that tests/run has started for this suite.
+enter_bed() {
+  bed_name=${1:-${NEAP_BED:-}}
+  [ -n "$bed_name" ] || give_up "the suite has a bed: start it with tests/run, and give it one in tests/suites.toml"
+  need_go
+  # shellcheck source=/dev/null
+  . "${NEAP_BED_DIR:-/tmp/neap-bed}/$bed_name/env"
 }
 
-# use_own_bed NAME [BED ARGUMENT]...: starts a test bed for this suite, reads its environment, and stops it when the
-# suite ends. The suite fails if the bed does not start.
+# once NAME COMMAND...: runs a command, unless it has succeeded on this bed. The parts of a suite share their set-up by that.
+once() { [ -e "$BED/$1.done" ] || { "${@:2}" && touch "$BED/$1.done"; }; }
+
+# use_own_bed NAME [BED ARGUMENT]...: for the scripts in tests/load, which are no suites. Starts a test bed, reads its
+# environment, and stops it when the script ends.
 use_own_bed() {
-  bed_tools=$(cd "$(dirname "${BASH_SOURCE[0]}")/../bed" && pwd)
   bed_name=$1
   shift
-  # If the suite is stopped while the bed starts, the start is stopped too.
+  # If the script is stopped while the bed starts, the start is stopped too.
   "$bed_tools/up" --name "$bed_name" "$@" &
   bed_start=$!
   at_exit '[ -z "$bed_start" ] || { kill "$bed_start"; wait "$bed_start"; } 2>/dev/null
@@ -150,29 +146,22 @@ use_own_bed() {
   local status=$?
   bed_start=
   [ $status -eq 0 ] || give_up "the bed starts"
-  # shellcheck source=/dev/null
-  . "${NEAP_BED_DIR:-/tmp/neap-bed}/$bed_name/env"
+  enter_bed "$bed_name"
 }
 
-# install_neap [HELM ARGUMENT]...: builds Neap and the tests of the suite, and installs Neap into the suite's bed.
+# install_neap [HELM ARGUMENT]...: builds Neap and installs it into the suite's bed, unless it is there with these arguments.
 install_neap() {
-  build_programs
+  [ "$(cat "$BED/installed-with" 2>/dev/null)" != "neap $*" ] || return 0
   "$bed_tools/install" "$bed_name" "$@" || give_up "Neap is installed"
+  echo "neap $*" >"$BED/installed-with"
 }
+
+# build_for_bed PROGRAM...: builds programs for the bed that have no package, such as metrics-server.
+build_for_bed() { off_the_clock "$bed_tools/build" "$@" || give_up "these build: $*"; }
 
 # build_programs [TARGET OPTION]...: like build_for_beds, but ends the suite as failed if the build fails.
 build_programs() {
   build_for_beds "$@" || give_up "Neap builds"
-}
-
-# cargo_in_bed --test NAME... -- ...: runs tests that are built already in the bed's network, with the variables that
-# they need.
-cargo_in_bed() {
-  local host=${API_SERVER#https://}
-  NEAP_BED_AUDIT=$AUDIT_LOG NEAP_BED_NODE_IP=${host%%:*} NEAP_BED_KUBECTL="$bed_tools/kubectl $bed_name" \
-    NEAP_BED_SERVICE="$bed_tools/service $bed_name" NEAP_BED_HELM="$bed_tools/helm $bed_name" \
-    "$bed_tools/in" "$bed_name" env RUST_BACKTRACE=0 "PATH=$PATH" "HOME=$HOME" "KUBECONFIG=$KUBECONFIG" "$(command -v cargo)" test \
-    "${build_options[@]}" --offline --no-fail-fast "$@" 2>&1
 }
 
 closing() {

@@ -102,7 +102,7 @@ COREFILE
 # start_proxy CELL IP: starts kube-proxy on a node or next to the control plane, where it makes cluster IPs work too.
 # The control plane is not a node, so its kube-proxy uses the name of the first node.
 start_proxy() {
-  local cell=$1 name=$1 period=${NEAP_BED_PROXY_PERIOD:-100ms}
+  local cell=$1 name=$1 period=$PROXY_PERIOD
   [[ $cell != control ]] || name=node1 period=100ms
   cat >"$BED/$cell.proxy.yaml" <<YAML
 apiVersion: kubeproxy.config.k8s.io/v1alpha1

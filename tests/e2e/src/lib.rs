@@ -2,7 +2,7 @@
 //! server's audit log, which records what was written and when.
 //!
 //! The tests are in `tests/`. They are marked `ignore` because they need a test bed, which is a real Kubernetes control
-//! plane with Neap installed: `tests/run main-path` starts one and runs them.
+//! plane with Neap installed: `tests/run --test NAME` starts one and runs a test.
 
 mod audit;
 mod bed;

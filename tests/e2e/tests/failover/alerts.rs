@@ -543,7 +543,7 @@ async fn check_certificate_alert(bed: &Bed, prometheus: &Prometheus) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --alerts"]
 async fn zz_each_alert_fires_for_its_cause() -> Result<()> {
     let mut targets = Targets::start(NS).await?;
     targets.delete_failing_target().await?;

@@ -75,7 +75,7 @@ async fn saturate_node(bed: &Bed) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed and the machine to itself: tests/run busy-node"]
+#[ignore = "needs a bed: tests/run busy-node"]
 async fn zz_the_leader_stays_and_scales_all_targets_on_a_saturated_node() -> Result<()> {
     let bed = Bed::connect().await?;
     let before = bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;

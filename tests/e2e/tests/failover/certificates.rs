@@ -188,7 +188,7 @@ async fn change_secret(targets: &mut Targets, secret: &str) -> Result<u32> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --certificates"]
 async fn zz_certificates_from_a_secret_are_adopted_renewed_and_dropped() -> Result<()> {
     let mut targets = Targets::start("certificates").await?;
     let bed = targets.bed.clone();

@@ -22,7 +22,7 @@ async fn panic_during_faults() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn a_test_that_panics_leaves_no_namespace_and_no_fault() -> Result<()> {
     let bed = Bed::connect().await?;
     // The kubelet would also end a suspension, by a restart.

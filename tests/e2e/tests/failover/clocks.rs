@@ -17,7 +17,7 @@ const BRIEF: u32 = 60;
 const KILLS: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators and an image with wrong clocks: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn zz_wrong_clocks_do_not_change_stabilisation_windows() -> Result<()> {
     let mut targets = Targets::start("clocks").await?;
     let (bed, ns) = (targets.bed.clone(), targets.ns);

@@ -104,7 +104,7 @@ async fn stall(targets: &mut Targets, index: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn scaling_continues_while_one_disk_stalls() -> Result<()> {
     let mut targets = Targets::start("disk-stalls").await?;
     for index in [1, 0] {
@@ -117,7 +117,7 @@ async fn scaling_continues_while_one_disk_stalls() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn scaling_continues_while_the_leaders_disk_is_full() -> Result<()> {
     let mut targets = Targets::start("disk-full").await?;
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;

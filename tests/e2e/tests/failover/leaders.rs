@@ -135,7 +135,7 @@ fn fault_counts() -> Result<[usize; 4]> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn scaling_continues_when_leaders_fail() -> Result<()> {
     let [kills, hand_overs, stops, partitions] = fault_counts()?;
     let mut failover = Targets::start("failover").await?;
@@ -182,7 +182,7 @@ async fn scaling_continues_when_leaders_fail() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn zz_a_leader_that_cannot_reach_the_api_server_hands_over() -> Result<()> {
     let mut targets = Targets::start("unreached").await?;
     let inject =
@@ -223,7 +223,7 @@ async fn pods(bed: &Bed) -> Result<Vec<(String, Option<String>)>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn zz_the_cluster_grows_and_shrinks_with_its_replicas() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.await_healthy(COORDINATORS, 3 * MINUTE).await?;

@@ -114,7 +114,7 @@ pub(crate) async fn check_recovered(bed: &Bed, before: &Coordinator) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn a_lost_majority_is_recovered_from_one_survivor() -> Result<()> {
     let mut targets = Targets::start("majority-lost").await?;
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
@@ -152,7 +152,7 @@ async fn a_lost_majority_is_recovered_from_one_survivor() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn a_survivor_recovers_the_cluster_by_itself() -> Result<()> {
     let mut targets = Targets::start("majority-replaced").await?;
     let all = targets.bed.await_healthy(COORDINATORS, 2 * MINUTE).await?;
@@ -177,7 +177,7 @@ async fn a_survivor_recovers_the_cluster_by_itself() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --bed"]
 async fn without_any_disk_replicas_stay_for_one_stabilisation_window() -> Result<()> {
     let mut targets = Targets::start("all-lost").await?;
     let ns = targets.ns;

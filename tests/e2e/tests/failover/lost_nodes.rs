@@ -170,7 +170,7 @@ async fn check_writes(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three nodes: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --lost-node"]
 async fn zz_a_silent_node_holds_up_an_update_and_a_second_loss_is_recovered() -> Result<()> {
     let (mut targets, mut all) = start("silent-node").await?;
     let bed = targets.bed.clone();
@@ -202,7 +202,7 @@ async fn zz_a_silent_node_holds_up_an_update_and_a_second_loss_is_recovered() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three nodes: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --lost-node"]
 async fn zz_behind_a_split_a_leader_with_the_vote_of_a_deleted_pod_is_fenced() -> Result<()> {
     let (mut targets, _) = start("split-pods").await?;
     let bed = targets.bed.clone();
@@ -254,7 +254,7 @@ async fn zz_behind_a_split_a_leader_with_the_vote_of_a_deleted_pod_is_fenced() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with a release on three nodes: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --mixed-loss"]
 async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Result<()> {
     let (mut targets, mut all) = start("silent-release").await?;
     all.sort_by_key(Coordinator::name);
@@ -281,7 +281,7 @@ async fn zz_from_a_release_an_upgrade_beside_a_silent_node_is_recovered() -> Res
 
 /// The suite runs this after the others, because it removes Neap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three nodes: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --lost-node"]
 async fn zzz_an_uninstall_that_loses_its_node_leaves_neap_running() -> Result<()> {
     let mut targets = Targets::start("lost-hook").await?;
     let bed = targets.bed.clone();

@@ -12,7 +12,7 @@ use crate::targets::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a bed with three coordinators: tests/run restore"]
+#[ignore = "needs a bed: tests/run restore --etcd"]
 async fn zz_scaling_goes_on_with_a_restored_etcd() -> Result<()> {
     let mut targets = Targets::start("restored-etcd").await?;
     let (bed, ns) = (targets.bed.clone(), targets.ns);
@@ -55,7 +55,7 @@ async fn zz_scaling_goes_on_with_a_restored_etcd() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a bed with three coordinators: tests/run restore"]
+#[ignore = "needs a bed: tests/run restore --namespace"]
 async fn zz_scaling_goes_on_with_a_restored_namespace() -> Result<()> {
     let mut targets = Targets::start("restored-namespace").await?;
     for (name, volumes) in [("empty_volumes", 0), ("old_volumes", COORDINATORS)] {

@@ -21,7 +21,7 @@ async fn cluster_ids(targets: &Targets) -> Result<(String, BTreeSet<u64>)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators on emptyDir volumes: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --empty-dirs"]
 async fn zz_on_empty_dirs_a_rolling_update_loses_nothing() -> Result<()> {
     let mut targets = Targets::start("empty-dirs").await?;
     let before = cluster_ids(&targets).await?;

@@ -75,7 +75,7 @@ impl InUse {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed with three coordinators of a release: tests/run failover"]
+#[ignore = "needs a bed: tests/run failover --upgrade"]
 async fn zz_upgrade_and_rollback_keep_all_state_and_fail_no_trigger() -> Result<()> {
     let commit = variable("NEAP_RELEASE")?;
     let neap = PathBuf::from(variable("NEAP_RELEASE_FOLDER")?).join("bin/neap");

@@ -81,7 +81,7 @@ impl Connection {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --recipes"]
 async fn interceptors_leave_warm_pods_and_return_before_the_last_one_goes() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;
@@ -160,7 +160,7 @@ async fn set_bypass(bed: &Bed, is_on: bool) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --recipes"]
 async fn the_endpoints_are_never_missing_or_stale() -> Result<()> {
     const NS: &str = "http-bypass-faults";
     let bed = Bed::connect().await?;

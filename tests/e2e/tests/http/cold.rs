@@ -31,7 +31,7 @@ fn print_figures(name: &str, mut values: Vec<f64>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn a_request_without_a_pod_is_answered() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "http-cold");
     bed.namespace(ns).await?;
@@ -66,7 +66,7 @@ async fn a_request_without_a_pod_is_answered() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn a_follower_explains_where_the_time_of_a_cold_start_went() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "http-explained");
     bed.namespace(ns).await?;
@@ -108,7 +108,7 @@ async fn a_follower_explains_where_the_time_of_a_cold_start_went() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn a_burst_wakes_as_many_pods_as_it_needs_and_floods_none() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "http-burst");
     bed.namespace(ns).await?;
@@ -141,7 +141,7 @@ async fn a_burst_wakes_as_many_pods_as_it_needs_and_floods_none() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn no_request_is_lost_at_the_end_of_the_cooldown() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "http-cooldown");
     bed.namespace(ns).await?;

@@ -88,7 +88,7 @@ async fn cycle(bed: &Bed, fault: Fault) -> Result<Vec<Failure>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --outages"]
 async fn no_idempotent_request_is_lost() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;

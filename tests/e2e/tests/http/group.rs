@@ -156,7 +156,7 @@ async fn ensure_failure_without_database(twin: &Environment) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --groups"]
 async fn an_environment_sleeps_and_wakes_without_losing_a_request_or_a_row() -> Result<()> {
     let (bed, traefik) = (Bed::connect().await?, Traefik::start(&[])?);
     let namespaces = [
@@ -221,7 +221,7 @@ async fn an_environment_sleeps_and_wakes_without_losing_a_request_or_a_row() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --groups"]
 async fn each_way_out_of_a_group_wakes_its_members_and_no_volume_is_deleted() -> Result<()> {
     let (bed, ns, traefik) = (
         Bed::connect().await?,
@@ -287,7 +287,7 @@ async fn each_way_out_of_a_group_wakes_its_members_and_no_volume_is_deleted() ->
 
 /// The suite runs this after all others, because it removes Neap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --groups"]
 async fn zz_a_group_wakes_without_agents_and_after_an_uninstall() -> Result<()> {
     let (bed, ns, traefik) = (
         Bed::connect().await?,

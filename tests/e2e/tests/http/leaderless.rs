@@ -228,7 +228,7 @@ async fn preempt(bed: &Bed, pod: &Pod) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --leaderless"]
 async fn a_rollout_without_a_majority_loses_no_request() -> Result<()> {
     let bed = Bed::connect().await?;
     let traffic = Traffic::start(&bed, "no-majority").await?;
@@ -242,7 +242,7 @@ async fn a_rollout_without_a_majority_loses_no_request() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --leaderless"]
 async fn a_rollout_without_coordinators_waits_for_them_and_loses_no_request() -> Result<()> {
     let bed = Bed::connect().await?;
     let traffic = Traffic::start(&bed, "no-coordinator").await?;
@@ -259,7 +259,7 @@ async fn a_rollout_without_coordinators_waits_for_them_and_loses_no_request() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --leaderless"]
 async fn the_interceptors_stay_if_the_last_coordinator_dies_during_a_rollout() -> Result<()> {
     let bed = Bed::connect().await?;
     let restore = Undo::new(async || set_min_ready(&Bed::connect().await?, 0).await);

@@ -18,7 +18,7 @@ const STEP: Duration = Duration::from_secs(6);
 const OLD_VERSION: &str = "http.keda.sh/v1alpha1";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn no_request_fails_on_the_way_to_an_interceptor_route() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;

@@ -109,7 +109,7 @@ impl Team {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --namespaces"]
 async fn the_service_of_a_route_stays_in_its_namespace_also_after_a_restart_without_coordinators()
 -> Result<()> {
     let bed = Bed::connect().await?;
@@ -161,7 +161,7 @@ async fn roll_out_with_label(value: Value) -> Result<()> {
 
 /// Pods without the label stand in for those of a release without these ports.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --namespaces"]
 async fn no_request_is_lost_on_the_way_to_the_shared_port_and_back() -> Result<()> {
     let bed = Bed::connect().await?;
     let team = Team::create(&bed, "team-rollback").await?;
@@ -206,7 +206,7 @@ async fn set_namespace_ports(count: u16) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --namespaces"]
 async fn without_a_free_port_the_service_has_no_endpoints_and_its_route_says_why() -> Result<()> {
     let bed = Bed::connect().await?;
     let config_maps = bed.objects("v1", "ConfigMap", NEAP)?;
@@ -244,7 +244,7 @@ async fn without_a_free_port_the_service_has_no_endpoints_and_its_route_says_why
 
 /// An uninstall leaves such a Service, and a new installation finds it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --namespaces"]
 async fn a_workload_stays_up_while_the_service_of_its_route_has_a_selector() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "team-selector");
     bed.namespace(ns).await?;

@@ -65,7 +65,7 @@ async fn during_the_outage(bed: &Bed, ingress: &Ingress, interceptors: &[Pod]) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --outages"]
 async fn no_request_is_lost_without_coordinators() -> Result<()> {
     let bed = Bed::connect().await?;
     bed.namespace(NS).await?;
@@ -114,7 +114,7 @@ async fn bypass_addresses(bed: &Bed, ns: &str) -> Result<BTreeSet<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --outages"]
 async fn a_bypass_without_a_selector_outlives_its_pods_after_a_crash() -> Result<()> {
     const NS: &str = "http-outage-bypass";
     const HOST: &str = "steady-bypass";

@@ -41,7 +41,7 @@ async fn ensure_cold_start(traefik: &Traefik, host: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --recipes"]
 async fn the_examples_of_the_manual_wake_the_workload() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "shop");
     bed.namespace(ns).await?;
@@ -64,7 +64,7 @@ async fn the_examples_of_the_manual_wake_the_workload() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --recipes"]
 async fn an_external_name_and_a_reference_grant_lead_to_the_interceptors() -> Result<()> {
     // The suite lets the chart create the ExternalName in this namespace.
     let (bed, ns, host) = (Bed::connect().await?, "default", "across-namespaces");
@@ -154,7 +154,7 @@ async fn autoscale_interceptors(bed: &Bed) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --recipes"]
 async fn a_rollout_of_the_interceptors_behind_the_service_of_a_route_loses_nothing() -> Result<()> {
     let (bed, ns) = (Bed::connect().await?, "http-rollout");
     bed.namespace(ns).await?;

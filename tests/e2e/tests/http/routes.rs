@@ -32,7 +32,7 @@ async fn await_reason(bed: &Bed, ns: &str, reason: &str) -> Result<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn page_and_fallback_answer_although_another_namespace_names_the_host() -> Result<()> {
     let (bed, other, owner) = (Bed::connect().await?, "http-other", "http-owner");
     for ns in [other, owner] {
@@ -71,7 +71,7 @@ async fn page_and_fallback_answer_although_another_namespace_names_the_host() ->
 
 /// The bed has no webhook, so the typo gets in.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --cold"]
 async fn typo_costs_neither_traffic_nor_host_after_all_coordinators_restart() -> Result<()> {
     let (bed, other, owner) = (Bed::connect().await?, "typo-other", "typo-owner");
     let mut genuine = route("typo", "/", &json!({"body": "genuine"}));

@@ -193,7 +193,7 @@ async fn ensure_independent(bed: &Bed, traefik: &Traefik) -> Result<()> {
 
 /// The suite runs this after the others, because it installs Neap with its own values, and removes it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --uninstall"]
 async fn zz_an_uninstall_strands_nothing_and_a_reinstall_loses_no_request() -> Result<()> {
     let (bed, traefik) = (Bed::connect().await?, Traefik::start(&[])?);
     let level = format!("label --overwrite namespace {NEAP} pod-security.kubernetes.io/enforce");
@@ -285,7 +285,7 @@ async fn helm_4(arguments: &str) -> Result<String> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --uninstall"]
 async fn zz_a_failed_install_can_be_removed() -> Result<()> {
     let ensure_removed = async || {
         ensure_failed(helm_4("status neap").await, "not found")?;

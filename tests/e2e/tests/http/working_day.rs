@@ -340,7 +340,7 @@ async fn interceptors_replaced_without_a_leader(bed: &Bed, shops: &[Shop<'_>]) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run http"]
+#[ignore = "needs a bed: tests/run http --working-day"]
 async fn a_django_shop_sleeps_through_a_working_day_with_helm_3_and_helm_4() -> Result<()> {
     let (bed, traefik) = (Bed::connect().await?, Traefik::start(&[])?);
     let began = Timestamp::now();

@@ -72,7 +72,7 @@ async fn create_scaled(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --owners"]
 async fn explain_gives_the_reason_for_the_replica_count() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "explained";
@@ -169,7 +169,7 @@ async fn scale_coordinators(bed: &Bed, replicas: i32) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --owners"]
 async fn zz_targets_are_handed_back_to_hpas_and_taken_back() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "handed-back";

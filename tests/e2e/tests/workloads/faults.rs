@@ -47,7 +47,7 @@ async fn app_at_three(bed: &Bed, ns: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --faults"]
 async fn zz_scaling_resumes_after_the_agent_was_killed() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "agent-killed";
@@ -97,7 +97,7 @@ async fn zz_scaling_resumes_after_the_agent_was_killed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --faults"]
 async fn zz_scaling_resumes_after_the_api_server_was_killed() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "api-killed";
@@ -124,7 +124,7 @@ async fn zz_scaling_resumes_after_the_api_server_was_killed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --faults"]
 async fn zz_replicas_that_were_changed_by_hand_are_restored() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "by-hand";

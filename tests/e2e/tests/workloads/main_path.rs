@@ -1,6 +1,5 @@
 //! Scaling of real pods by each source of signals. The tests need a bed with Neap installed: `tests/run main-path`.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -14,10 +13,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const SYNC_PERIOD: Duration = Duration::from_secs(15);
 
-/// Prints a result on a line of its own, because tests run in parallel.
 fn print_result(line: &str) {
-    static OUT: Mutex<()> = Mutex::new(());
-    let _guard = OUT.lock().unwrap_or_else(PoisonError::into_inner);
     println!("observed: {line}");
 }
 
@@ -193,13 +189,13 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn the_backlog_of_an_accept_queue_scales_a_deployment() -> Result<()> {
     accept_queue(QueueRule::Backlog).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn the_delay_of_an_accept_queue_scales_a_deployment() -> Result<()> {
     accept_queue(QueueRule::Delay).await
 }
@@ -208,14 +204,14 @@ async fn the_delay_of_an_accept_queue_scales_a_deployment() -> Result<()> {
 ///
 /// It runs alone. While other tests start their pods, requests reach new ones late, and that backlog calls for more replicas.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --faults"]
 async fn zz_a_goal_for_the_wait_gives_an_accept_queue_the_replicas_that_it_needs() -> Result<()> {
     accept_queue(QueueRule::WaitGoal).await
 }
 
 /// The load needs a fixed amount of CPU time per second, which the pods share, so that the formula has one solution.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "cpu";
@@ -278,7 +274,7 @@ async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
 
 /// A cron window scales a Deployment from zero to three replicas and back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn a_cron_window_scales_from_zero_and_back() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "cron";
@@ -342,7 +338,7 @@ fn workload_trigger(value: &str) -> Value {
 /// The number of other pods scales a Deployment, a StatefulSet and a custom resource from zero to two replicas and
 /// back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn the_number_of_other_pods_scales_three_kinds() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "workload";
@@ -419,7 +415,7 @@ async fn the_number_of_other_pods_scales_three_kinds() -> Result<()> {
 
 /// The highest recommendation of all triggers applies. A failing trigger prevents scaling down, but not scaling up.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "two";
@@ -507,7 +503,7 @@ async fn last_sync(bed: &Bed, ns: &str, name: &str) -> Result<Timestamp> {
 
 /// A stabilisation window continues where it was when the coordinator is killed and restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --faults"]
 async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "window";

@@ -127,7 +127,7 @@ impl Drop for MariaDb {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed and NEAP_MANIFESTS: tests/run main-path"]
+#[ignore = "needs a bed, NEAP_MANIFESTS: tests/run main-path --signals"]
 async fn the_number_of_mysql_rows_scales_a_statefulset() -> Result<()> {
     let manifest = manifest("mysql-statefulset.yaml")?;
     let bed = Bed::connect().await?;
@@ -199,7 +199,7 @@ async fn the_number_of_mysql_rows_scales_a_statefulset() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed and NEAP_MANIFESTS: tests/run main-path"]
+#[ignore = "needs a bed, NEAP_MANIFESTS: tests/run main-path --signals"]
 async fn a_manifest_with_cpu_and_cron_triggers_is_accepted() -> Result<()> {
     let manifest = manifest("cpu-and-cron.yaml")?;
     let bed = Bed::connect().await?;

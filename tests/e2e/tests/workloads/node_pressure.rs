@@ -10,7 +10,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// The load needs twice the CPU limit of a pod, so the kernel stalls it even on an idle machine.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn pods_that_wait_for_the_cpu_scale_a_deployment_up_and_down() -> Result<()> {
     let bed = Bed::connect().await?;
     let (ns, name) = ("stalls", "throttled");

@@ -31,7 +31,7 @@ async fn prepare(bed: &Bed, ns: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --owners"]
 async fn zz_a_target_of_an_hpa_is_not_scaled() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "hpa-owned";
@@ -100,7 +100,7 @@ async fn renew_keda_lease(bed: &Bed, ns: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed to itself: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --owners"]
 async fn zz_a_target_of_keda_is_taken_over_when_keda_stops() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "keda-owned";

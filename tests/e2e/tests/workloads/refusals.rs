@@ -30,7 +30,7 @@ type Case = (
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run main-path"]
+#[ignore = "needs a bed: tests/run main-path --signals"]
 async fn errors_name_the_field_the_value_and_what_is_allowed() -> Result<()> {
     let bed = Bed::connect().await?;
     let ns = "refusals";

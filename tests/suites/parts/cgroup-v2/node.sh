@@ -1,6 +1,6 @@
 # Moves node2 of a bed into the virtual machine, with its address, certificates, settings and images. There the kubelet and
 # containerd leave the cgroups to systemd, as on most clusters. Sourced after machine.sh.
-# shellcheck shell=bash disable=SC2154  # use_own_bed sets the variables
+# shellcheck shell=bash disable=SC2154  # enter_bed sets the variables
 
 # retire_node: takes node2 out of the cluster. Its containerd still imports images.
 retire_node() {

@@ -1,8 +1,6 @@
 # What neap doctor has to say on each kind of bed. Sourced after readme.sh.
 # shellcheck shell=bash disable=SC2034,SC2154  # the suite uses and sets the variables
 
-OLDEST_KUBERNETES=1.30.3
-
 # doctor_fails PATTERN: succeeds if neap doctor fails, and its output matches as one line.
 doctor_fails() { script_fails_with "$1" 'target/dist/neap doctor'; }
 

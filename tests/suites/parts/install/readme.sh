@@ -30,7 +30,7 @@ keep_debug_programs() {
 prepare_release() {
   install_release_tools || give_up "micromamba installs the tools of charts/release"
   if [ "${profile:-dev}" = release ]; then
-    env -u RUSTC_WORKSPACE_WRAPPER "$neap_root/charts/images/build" neap-agent,neap-coordinator,neap-interceptor,neap \
+    off_the_clock env -u RUSTC_WORKSPACE_WRAPPER "$neap_root/charts/images/build" neap-agent,neap-coordinator,neap-interceptor,neap \
       "$architecture" >/dev/null || give_up "the release profile builds"
   else
     keep_debug_programs

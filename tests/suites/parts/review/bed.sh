@@ -128,10 +128,9 @@ check_audit_log() {
 
 review_bed() {
   local began window
-  "$neap_root/tests/bed/build" metrics-server kube-state-metrics || give_up "metrics-server and kube-state-metrics build"
+  build_for_bed metrics-server kube-state-metrics
   build_programs --bin neap --bin neap-workload
   tune_metrics_server
-  use_own_bed review --arg kubelet=--housekeeping-interval=5s --arg kube-controller-manager=--horizontal-pod-autoscaler-sync-period=5s
   at_exit stop_background
   { install_metrics_server && install_monitoring; } >/dev/null || give_up "the monitoring is installed"
   check "the workloads run" create_workloads || return

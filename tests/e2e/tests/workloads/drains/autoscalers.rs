@@ -17,7 +17,7 @@ const NS: &str = "drain-autoscaler";
 const AFTERWARDS: Duration = Duration::from_secs(30);
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --karpenter"]
 async fn karpenter_consolidates_without_a_gap_and_without_a_new_node() -> Result<()> {
     let release = r#"patch nodepool karpenter --type merge --patch '{"spec": {"disruption": {"consolidateAfter": "0s"}}}'"#;
     let nodes = consolidate("karpenter", "nodeclaims", release).await?;
@@ -27,7 +27,7 @@ async fn karpenter_consolidates_without_a_gap_and_without_a_new_node() -> Result
 
 /// It has no way to leave a held pod out of its plans, so it may add a node for a while.
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --cluster-autoscaler"]
 async fn cluster_autoscaler_removes_a_node_without_a_gap() -> Result<()> {
     let release = "annotate nodes -l pool=cluster-autoscaler cluster-autoscaler.kubernetes.io/scale-down-disabled-";
     consolidate("cluster-autoscaler", "nodes", release)

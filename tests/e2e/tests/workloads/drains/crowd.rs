@@ -21,7 +21,7 @@ const DEPLOYMENTS: usize = 100;
 const START_TIME: u32 = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --crowd"]
 async fn no_deployment_of_a_full_node_is_without_a_ready_pod() -> Result<()> {
     let bed = Bed::connect().await?;
     opt_in(&bed, NS).await?;

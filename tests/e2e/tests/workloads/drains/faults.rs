@@ -56,7 +56,7 @@ async fn await_pods(bed: &Bed, app: &str, wanted: impl Fn(&[String]) -> bool) ->
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --faults"]
 async fn a_replacement_that_never_becomes_ready_or_exceeds_a_quota_ends_the_drain_at_the_deadline()
 -> Result<()> {
     let bed = Bed::connect().await?;
@@ -127,7 +127,7 @@ async fn a_replacement_that_never_becomes_ready_or_exceeds_a_quota_ends_the_drai
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --faults"]
 async fn a_dry_run_changes_nothing_and_other_pods_pass_at_once() -> Result<()> {
     let bed = Bed::connect().await?;
     let [mut opted_out, mut recreated, mut database] =
@@ -164,7 +164,7 @@ async fn a_dry_run_changes_nothing_and_other_pods_pass_at_once() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --faults"]
 async fn after_the_evictor_has_given_up_each_pod_returns_or_is_removed() -> Result<()> {
     let bed = Bed::connect().await?;
     let mut stuck = deployment("stuck", 0);
@@ -219,7 +219,7 @@ async fn after_the_evictor_has_given_up_each_pod_returns_or_is_removed() -> Resu
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --faults"]
 async fn without_coordinators_the_drain_ends_and_handback_returns_the_rest() -> Result<()> {
     let bed = Bed::connect().await?;
     let _open = start(

@@ -31,7 +31,7 @@ enum Disturbance {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --load"]
 async fn no_request_fails_while_a_twin_without_the_label_loses_some() -> Result<()> {
     let drains = if std::env::var_os("NEAP_SHORT").is_some() {
         3

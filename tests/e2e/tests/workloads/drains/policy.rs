@@ -13,7 +13,7 @@ const OTHER: &str = "drain-policy-other";
 const HASH: &str = "pod-template-hash";
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run drains"]
+#[ignore = "needs a bed: tests/run drains --policy"]
 async fn a_coordinator_may_only_begin_and_end_holds_in_labelled_namespaces() -> Result<()> {
     let admin = Bed::connect().await?;
     opt_in(&admin, NS).await?;

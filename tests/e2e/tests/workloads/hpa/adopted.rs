@@ -10,7 +10,7 @@ use crate::commands::{ensure_failed, kubectl, neap};
 use crate::manifests::manifest;
 
 #[tokio::test]
-#[ignore = "needs a bed and NEAP_MANIFESTS: tests/run hpa"]
+#[ignore = "needs a bed, NEAP_MANIFESTS: tests/run hpa --adopted"]
 async fn the_hpa_of_a_user_is_explained_adopted_and_handed_back() -> Result<()> {
     let manifest = manifest("native-hpa.yaml")?;
     let mut app = App::without_hpa("manifest", Metric::Cpu).await?;
@@ -52,7 +52,7 @@ async fn the_hpa_of_a_user_is_explained_adopted_and_handed_back() -> Result<()> 
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --adopted"]
 async fn neap_scales_on_pods_object_and_external_metrics() -> Result<()> {
     let cases = [Metric::Pods, Metric::Object, Metric::External].map(|metric| async move {
         let mut app = App::start(&format!("adopted-{metric:?}"), metric).await?;
@@ -67,7 +67,7 @@ async fn neap_scales_on_pods_object_and_external_metrics() -> Result<()> {
 
 /// Neap is usually first, which would hide a controller that still scales. Here Neap has to stand still too.
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --adopted"]
 async fn a_disabled_controller_does_not_write_although_it_wants_to() -> Result<()> {
     let mut app = App::start("disabled", Metric::External).await?;
     app.scales(15, 2, Writer::Controller).await?;
@@ -87,7 +87,7 @@ async fn a_disabled_controller_does_not_write_although_it_wants_to() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --adopted"]
 async fn with_only_the_annotation_the_controller_goes_on_scaling() -> Result<()> {
     let mut app = App::start("refused", Metric::External).await?;
     let annotations = json!({"neap.dev/adopt": "scaleUp=Max,scaleDown=Max"});
@@ -100,7 +100,7 @@ async fn with_only_the_annotation_the_controller_goes_on_scaling() -> Result<()>
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --adopted"]
 async fn neap_does_not_scale_while_the_target_has_a_second_hpa() -> Result<()> {
     let mut app = App::start("two", Metric::External).await?;
     app.adopt().await?;
@@ -120,7 +120,7 @@ async fn neap_does_not_scale_while_the_target_has_a_second_hpa() -> Result<()> {
 
 /// The test makes Flagger's edits itself. The original HPA is `web`, and its copy scales the Deployment.
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --adopted"]
 async fn the_copy_of_flagger_is_scaled_after_a_promotion_and_after_a_handback() -> Result<()> {
     let mut app = App::without_hpa("flagger", Metric::External).await?;
     let (mut original, mut copy) = (app.hpa(), app.hpa());

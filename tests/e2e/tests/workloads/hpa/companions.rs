@@ -94,7 +94,7 @@ async fn finish(app: App) -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn the_hpa_shows_the_trigger_and_is_restored_and_renamed() -> Result<()> {
     let mut app = start("shown", limits(0, 3)).await?;
     app.await_replicas(0).await?;
@@ -127,7 +127,7 @@ async fn the_hpa_shows_the_trigger_and_is_restored_and_renamed() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn only_neap_applies_new_limits_and_a_schedule() -> Result<()> {
     let app = start("limits", limits(1, 1)).await?;
     edit(&app, json!({"spec": limits(2, 2)})).await?;
@@ -145,7 +145,7 @@ async fn only_neap_applies_new_limits_and_a_schedule() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn only_neap_applies_an_idle_count_and_a_fallback() -> Result<()> {
     let mut spec = limits(2, 3);
     spec["idleReplicaCount"] = json!(1);
@@ -161,7 +161,7 @@ async fn only_neap_applies_an_idle_count_and_a_fallback() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn a_pause_outside_the_bounds_is_not_undone() -> Result<()> {
     let app = start("pause", limits(1, 1)).await?;
     annotate(&app, "autoscaling.keda.sh/paused-replicas", Some("2")).await?;
@@ -173,7 +173,7 @@ async fn a_pause_outside_the_bounds_is_not_undone() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn restored_replicas_outside_the_bounds_stay() -> Result<()> {
     let mut spec = limits(2, 3);
     spec["advanced"] = json!({"restoreToOriginalReplicaCount": true});
@@ -190,7 +190,7 @@ async fn restored_replicas_outside_the_bounds_stay() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn a_transferred_hpa_and_one_of_keda_are_kept() -> Result<()> {
     let mut app = App::start("companion-kept", Metric::External).await?;
     let uid = json!(hpas(&app)?.get(NAME).await?.uid());
@@ -214,7 +214,7 @@ async fn a_transferred_hpa_and_one_of_keda_are_kept() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn the_coordinators_may_write_no_other_hpa() -> Result<()> {
     let app = start("policy", limits(1, 1)).await?;
     let account = format!("system:serviceaccount:{NEAP}:neap-coordinator");
@@ -259,7 +259,7 @@ async fn the_coordinators_may_write_no_other_hpa() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --companions"]
 async fn zz_the_next_leader_completes_a_change_of_the_bounds() -> Result<()> {
     let app = start("failover", limits(1, 1)).await?;
     let coordinators = app.bed.await_healthy(3, TIMEOUT).await?;

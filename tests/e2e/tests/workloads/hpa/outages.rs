@@ -11,7 +11,7 @@ use crate::commands::{ensure_failed, kubectl, neap, undo_with_kubectl};
 const API_SERVICE: &str = "v1beta1.external.metrics.k8s.io";
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --outages"]
 async fn zz_an_adapter_that_is_down_keeps_its_api_and_causes_no_scale_down() -> Result<()> {
     let mut app = App::start("adapter", Metric::External).await?;
     app.adopt().await?;
@@ -45,7 +45,7 @@ async fn zz_an_adapter_that_is_down_keeps_its_api_and_causes_no_scale_down() -> 
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --outages"]
 async fn zz_the_next_leader_goes_on_without_a_scale_down() -> Result<()> {
     let mut app = App::start("failover", Metric::Object).await?;
     app.adopt().await?;
@@ -63,7 +63,7 @@ async fn zz_the_next_leader_goes_on_without_a_scale_down() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --outages"]
 async fn zz_without_any_coordinator_an_hpa_is_named_and_handed_back() -> Result<()> {
     let mut app = App::start("handback", Metric::Cpu).await?;
     app.adopt().await?;
@@ -92,7 +92,7 @@ async fn zz_without_any_coordinator_an_hpa_is_named_and_handed_back() -> Result<
 
 /// Argo CD reports an HPA as degraded after one failed request.
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --outages"]
 async fn zz_the_controller_misses_no_metric_while_the_leader_is_replaced() -> Result<()> {
     let (rate, external) = tokio::try_join!(
         Box::pin(App::without_hpa("replaced-rate", Metric::Pods)),

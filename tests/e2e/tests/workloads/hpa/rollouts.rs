@@ -17,37 +17,37 @@ use crate::commands::kubectl;
 const HEADROOM: i64 = 2;
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --memory"]
 async fn on_memory_a_rollout_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Memory, Change::Rollout)).await
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --memory"]
 async fn on_memory_a_stuck_rollout_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Memory, Change::StuckRollout)).await
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --memory"]
 async fn on_memory_a_canary_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Memory, Change::Canary)).await
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --cpu"]
 async fn on_cpu_a_rollout_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Cpu, Change::Rollout)).await
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --cpu"]
 async fn on_cpu_a_stuck_rollout_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Cpu, Change::StuckRollout)).await
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run rollouts"]
+#[ignore = "needs a bed: tests/run rollouts --cpu"]
 async fn on_cpu_a_canary_ends_at_most_one_replica_above_the_controller() -> Result<()> {
     Box::pin(run(Resource::Cpu, Change::Canary)).await
 }

@@ -8,7 +8,7 @@ use super::app::{App, EXTERNAL_METRIC, Metric, Writer};
 use crate::commands::{ensure_failed, kubectl};
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --served"]
 async fn the_controller_scales_on_pods_object_and_external_metrics() -> Result<()> {
     let cases = [Metric::Pods, Metric::Object, Metric::External].map(|metric| async move {
         let mut app = App::start(&format!("served-{metric:?}"), metric).await?;
@@ -20,7 +20,7 @@ async fn the_controller_scales_on_pods_object_and_external_metrics() -> Result<(
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --served"]
 async fn kubectl_discovers_both_apis() -> Result<()> {
     // This fails if the discovery of any group does.
     kubectl("api-resources").await?;
@@ -42,7 +42,7 @@ async fn kubectl_discovers_both_apis() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --served"]
 async fn callers_read_metrics_only_where_they_have_the_right() -> Result<()> {
     let external = format!("{EXTERNAL_METRIC}?labelSelector=scaledobject.keda.sh/name=source");
     for (metric, group, version, resource) in [

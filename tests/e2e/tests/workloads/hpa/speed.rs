@@ -23,7 +23,7 @@ const PERIOD_MILLIS: u64 = 15_000;
 const SPACING: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --speed"]
 async fn zz_an_adopted_hpa_ends_with_the_same_replicas_as_a_plain_one() -> Result<()> {
     let mut pairs = try_join_all((0..PAIRS).map(start_pair)).await?;
     let steps = pairs

@@ -15,7 +15,7 @@ const WHOLE_WINDOW: Duration = Duration::from_secs(210);
 const FIVE_MINUTES: Duration = Duration::from_secs(300);
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run hpa"]
+#[ignore = "needs a bed: tests/run hpa --standby"]
 async fn zz_the_controller_scales_up_only_while_all_coordinators_are_dead() -> Result<()> {
     let mut app = App::start("standby", Metric::Cpu).await?;
     app.await_condition("ValidMetricFound").await?;

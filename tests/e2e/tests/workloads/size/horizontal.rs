@@ -7,7 +7,7 @@ use serde_json::json;
 use super::app::{App, MIB, NAME, SETTLE, TIMEOUT, deployment, oversized, policy};
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_resize_does_not_change_the_replicas_of_a_utilisation_target() -> Result<()> {
     let app = App::start(
         "base",
@@ -54,7 +54,7 @@ async fn a_resize_does_not_change_the_replicas_of_a_utilisation_target() -> Resu
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_target_scales_out_first_and_is_resized_once_it_has_settled() -> Result<()> {
     let app = App::start("settle", &oversized()).await?;
     // minReplicas holds a pod only once it is no longer new.
@@ -92,7 +92,7 @@ async fn a_target_scales_out_first_and_is_resized_once_it_has_settled() -> Resul
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn the_request_on_which_the_hpa_controller_scales_stays() -> Result<()> {
     let app = App::start("hpa", &oversized()).await?;
     // Without metrics, it scales on CPU utilisation.

@@ -1,16 +1,15 @@
 //! Faults of a node. The suite keeps `node2` for these tests, and gives it the static CPU manager.
+//!
+//! They stop or need its kubelet or its agent, so `.config/nextest.toml` lets them take turns.
 
 use anyhow::{Context, Result, ensure};
 use neap_e2e::{NEAP, Undo, ready_if};
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
 
 use super::app::{App, MIB, NAME, SETTLE, deployment, memory_of, oversized, pod_spec, policy};
 use crate::commands::daemon;
 
 const NODE: &str = "node2";
-/// Held by a test that stops or needs the kubelet or the agent.
-static TURN: Mutex<()> = Mutex::const_new(());
 
 fn on_node(mut deployment: Value) -> Value {
     pod_spec(&mut deployment)["nodeName"] = json!(NODE);
@@ -18,9 +17,8 @@ fn on_node(mut deployment: Value) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_resize_is_deferred_until_the_node_has_room() -> Result<()> {
-    let _turn = TURN.lock().await;
     let memory = memory_of(NODE).await? / 100 * 51;
     let amounts = json!({"memory": memory.to_string()});
     let app = App::start("deferred", &on_node(oversized())).await?;
@@ -42,9 +40,8 @@ async fn a_resize_is_deferred_until_the_node_has_room() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_resize_that_the_kubelet_finds_infeasible_is_taken_back() -> Result<()> {
-    let _turn = TURN.lock().await;
     let guaranteed = deployment("wait", json!({"limits": {"cpu": "200m", "memory": "32Mi"}}));
     let app = App::start("infeasible", &on_node(guaranteed)).await?;
     app.set_vpa(policy(
@@ -69,9 +66,8 @@ async fn a_resize_that_the_kubelet_finds_infeasible_is_taken_back() -> Result<()
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_resize_is_stuck_while_the_kubelet_is_down() -> Result<()> {
-    let _turn = TURN.lock().await;
     let app = App::start("stuck", &on_node(oversized())).await?;
     app.await_size(|size| size["heldMemory"].is_u64()).await?;
     daemon(&format!("kill {NODE} kubelet")).await?;
@@ -90,10 +86,9 @@ async fn a_resize_is_stuck_while_the_kubelet_is_down() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn nothing_shrinks_while_the_agent_is_silent() -> Result<()> {
     let app = App::start("silent", &on_node(oversized())).await?;
-    let _turn = TURN.lock().await;
     app.await_history().await?;
     let agents = app
         .bed

@@ -8,7 +8,7 @@ use super::app::{App, oversized, policy};
 use crate::commands::helm;
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --old"]
 async fn zz_resizing_is_off_by_default_and_unsupported_on_an_old_kubernetes() -> Result<()> {
     let app = App::start("old", &oversized()).await?;
     app.set_vpa(policy(json!({"minAllowed": {"memory": "200Mi"}})))

@@ -10,7 +10,7 @@ use super::app::{App, Container, MIB, SETTLE, TIMEOUT, deployment, oversized, po
 use crate::commands::{kubectl, undo_with_kubectl};
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --outages"]
 async fn zz_resizes_and_recommendations_outlive_the_leader_and_then_all_coordinators() -> Result<()>
 {
     let mut four = oversized();
@@ -56,7 +56,7 @@ async fn zz_resizes_and_recommendations_outlive_the_leader_and_then_all_coordina
 
 /// The test plays the node autoscaler: it taints the node, and calls the Eviction API.
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --outages"]
 async fn zz_after_an_eviction_by_a_node_autoscaler_no_leader_shrinks_the_replacement() -> Result<()>
 {
     const TAINT: &str = "taint node node2 ToBeDeletedByClusterAutoscaler:NoSchedule";

@@ -34,7 +34,7 @@ impl Drop for Recommender {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --real-vpa"]
 async fn zz_nothing_is_written_while_the_real_vpa_runs() -> Result<()> {
     let delete_lease =
         undo_with_kubectl("-n kube-system delete lease vpa-recommender-lease".into());

@@ -6,7 +6,7 @@ use serde_json::json;
 use super::app::{App, MIB, NAME, bytes, deployment, mode, oversized, policy};
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_peak_between_two_readings_raises_the_recommendation() -> Result<()> {
     let app = App::start("peak", &deployment("hold 1 --peak-mib 150", json!({}))).await?;
     let target =
@@ -24,7 +24,7 @@ async fn a_peak_between_two_readings_raises_the_recommendation() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn the_patch_of_neap_size_can_be_applied() -> Result<()> {
     let app = App::start("patch", &oversized()).await?;
     app.await_history().await?;
@@ -53,7 +53,7 @@ async fn the_patch_of_neap_size_can_be_applied() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn the_mode_off_only_writes_a_status_within_the_policy() -> Result<()> {
     let app = App::start("off", &oversized()).await?;
     app.await_history().await?;

@@ -7,7 +7,7 @@ use serde_json::json;
 use super::app::{App, MIB, SETTLE, deployment, mode, oversized, pod_spec, policy};
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_full_quota_is_named_and_the_pod_grows_once_there_is_room() -> Result<()> {
     let app = App::start("quota", &oversized()).await?;
     let set_quota = |memory: &str| {
@@ -29,7 +29,7 @@ async fn a_full_quota_is_named_and_the_pod_grows_once_there_is_room() -> Result<
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_pod_shrinks_as_far_as_a_limit_range_allows() -> Result<()> {
     let app = App::start("range", &oversized()).await?;
     app.add(
@@ -46,7 +46,7 @@ async fn a_pod_shrinks_as_far_as_a_limit_range_allows() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_pod_keeps_its_qos_class_and_is_not_recreated() -> Result<()> {
     let app = App::start("qos", &deployment("wait", json!({}))).await?;
     app.set_vpa(mode("Recreate")).await?;
@@ -58,7 +58,7 @@ async fn a_pod_keeps_its_qos_class_and_is_not_recreated() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_resource_that_needs_a_restart_is_left_alone() -> Result<()> {
     let mut object = oversized();
     pod_spec(&mut object)["containers"][0]["resizePolicy"] =
@@ -76,7 +76,7 @@ async fn a_resource_that_needs_a_restart_is_left_alone() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_size_above_that_of_the_node_is_infeasible_and_not_repeated() -> Result<()> {
     let app = App::start("huge", &oversized()).await?;
     app.set_vpa(policy(
@@ -109,7 +109,7 @@ async fn a_size_above_that_of_the_node_is_infeasible_and_not_repeated() -> Resul
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_container_with_the_options_of_a_jvm_keeps_its_memory_limit() -> Result<()> {
     let mut object = deployment(
         "wait",

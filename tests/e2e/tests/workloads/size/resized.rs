@@ -11,7 +11,7 @@ use super::app::{
 };
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn an_oversized_pod_shrinks_while_it_serves_and_another_gets_the_room() -> Result<()> {
     // Two do not fit on the node, whatever its size.
     let memory = (memory_of("node1").await? / 100 * 51).to_string();
@@ -78,7 +78,7 @@ async fn an_oversized_pod_shrinks_while_it_serves_and_another_gets_the_room() ->
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_container_that_was_oom_killed_grows_until_it_survives() -> Result<()> {
     let object = deployment(
         "hold 100 --start-ms 5000",
@@ -105,7 +105,7 @@ async fn a_container_that_was_oom_killed_grows_until_it_survives() -> Result<()>
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_new_pod_is_sized_in_the_mode_initial() -> Result<()> {
     let app = App::start("initial", &oversized()).await?;
     app.await_history().await?;
@@ -117,7 +117,7 @@ async fn a_new_pod_is_sized_in_the_mode_initial() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn memory_stays_above_what_the_container_holds() -> Result<()> {
     let app = App::start(
         "held",
@@ -137,7 +137,7 @@ async fn memory_stays_above_what_the_container_holds() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a bed: tests/run size"]
+#[ignore = "needs a bed: tests/run size --pods"]
 async fn a_pause_stops_resizes() -> Result<()> {
     let app = App::start("pause", &oversized()).await?;
     app.neap("pause").await?;

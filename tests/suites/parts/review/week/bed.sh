@@ -6,16 +6,15 @@
 
 week=$neap_root/tests/suites/parts/review/week
 
-# python_on_bed BED PROGRAM [ARGUMENT]...: runs a program beside an API server that starts no pods.
+# python_on_bed PROGRAM [ARGUMENT]...: runs a program beside an API server that starts no pods.
 python_on_bed() {
   . "$neap_root/tests/triggers/sources/prometheus/install.sh" || give_up "Prometheus is installed"
   from_debian_13 victoria-metrics 1.112 victoria-metrics || give_up "VictoriaMetrics is installed"
   build_programs --bin neap
-  use_own_bed "$1"
-  "$bed_tools/service" "$1" kill control kube-controller-manager || give_up "the controllers stop"
+  "$bed_tools/service" "$bed_name" kill control kube-controller-manager || give_up "the controllers stop"
   { k create -f "$neap_root/charts/neap/charts/neap-crds/crds/keda.sh_scaledobjects.yaml" -f "$week/definitions.yaml" &&
     k wait --for condition=Established crd --all; } >/dev/null || give_up "the custom resources are served"
-  run_python "${@:2}"
+  run_python "$@"
 }
 
 # run_python PROGRAM [ARGUMENT]...: runs it in the network of the bed.
