@@ -1,5 +1,4 @@
 # A server gets a goal for the latency. Neap finds the histogram of its pods, and counts the late requests.
-# The target needs minutes to move: tests/load/latency-goal-pods shows that.
 # shellcheck shell=bash disable=SC2154  # run_step sets $ns
 
 # explains_latency PATTERN: succeeds if a line of the explanation matches.

@@ -7,7 +7,6 @@ use neap_models::service::Balancing;
 use super::{assert_within, services_on};
 use crate::support::{cpu, external};
 
-/// The experiment of `tests/load/latency-goal-pods`.
 #[test]
 fn the_goal_is_met_on_a_wave_although_full_pods_use_less_than_they_request() {
     let busy_pods = |second| 3.5 + 0.7 * (TAU * f64::from(second) / 1200.0).cos();
