@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use neap_capacity_controller::{CapacityController, CapacityParts, ServiceParts};
 use neap_cluster::{ClusterCache, Scaler};
-use neap_kube::{CapacityWatches, KubeAnnotator, KubeAutoscalerReader, KubeBufferWriter, Scope};
+use neap_kube::{CapacityWatches, KubeAnnotator, KubeAutoscalerReader, KubeBufferWriter};
+use neap_kube_access::Scope;
 use neap_reporting::metrics::CapacityCollector;
 use neap_service::Service;
 

@@ -13,9 +13,9 @@ use neap_control::{ApiClient, LeaderLease};
 use neap_drains::{CrowdingCheck, DrainMetrics, HoldController, Holder};
 use neap_identity::Identity;
 use neap_jobs::{JobContext, JobRows};
-use neap_kube::{
-    AuthenticationController, Client, Discovery, HostRecorder, KubeReader, LifecycleEvents,
-    ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
+use neap_kube::{AuthenticationController, HostRecorder, LifecycleEvents};
+use neap_kube_access::{
+    Client, Discovery, KubeReader, ObjectWatcher, ScaledJobs, Scope, WatchedKind, WatchedObjects,
 };
 use neap_poller::TriggerHosts;
 use neap_resizer::ResizerContext;
@@ -340,7 +340,7 @@ impl Controllers<'_> {
             clock: self.clock.clone(),
         });
         service.spawn_controller(CrowdingCheck {
-            label: neap_kube::COORDINATOR_LABEL,
+            label: neap_kube_access::COORDINATOR_LABEL,
             api: self.api(),
             namespace: self.config.namespace.as_str().into(),
             metrics: metrics.clone(),

@@ -14,10 +14,10 @@ use neap_durability::Peers;
 use neap_http_api::HttpAccess;
 use neap_identity::{CertificateCollector, Identity, IdentityConfig, IdentityError};
 use neap_kube::{
-    ApiServerProbe, BootstrapPods, Client, ClientError, Discovery, FinalizerRemover, KubeAnnotator,
-    KubeReader, KubeScaler, KubeSource, KubeUsageReader, LeaderLabeler, RouteController, Scope,
-    StatefulSetClient, infer_client,
+    ApiServerProbe, ClientError, FinalizerRemover, KubeAnnotator, KubeScaler, KubeSource,
+    KubeUsageReader, LeaderLabeler, RouteController, infer_client,
 };
+use neap_kube_access::{BootstrapPods, Client, Discovery, KubeReader, Scope, StatefulSetClient};
 use neap_membership::{
     DELETED_POD_TIMEOUT, Exit, LeaseLimiter, Policy, Reconciler, RecoveryRequest, annotate_own_pod,
     label_while_needed, leave_if_surplus, recover, release_lease_if_alone, report_recovered,

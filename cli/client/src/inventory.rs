@@ -7,7 +7,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::core::{GroupVersionKind, NamespaceResourceScope, PartialObjectMeta};
 use kube::{Api, Client, Resource, ResourceExt};
 use neap_console::error::CliError;
-use neap_kube::{ObjectPage, UndecodableObject};
+use neap_kube_access::{ObjectPage, UndecodableObject};
 use serde::de::DeserializeOwned;
 
 use crate::{COORDINATOR_SELECTOR, from_api, has_cluster_rights};

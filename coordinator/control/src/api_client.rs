@@ -14,6 +14,7 @@ use kube::client::Body;
 use kube::core::ListMeta;
 use kube::{Client, Resource};
 use neap_cluster::{ApiError, FIELD_MANAGER, Selector};
+use neap_kube_access::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
@@ -22,7 +23,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::{AnyReplica, DEFAULT_RETRY_AFTER, LeaderLease, Permit, retry_after, status_message};
+use crate::{AnyReplica, LeaderLease, Permit};
 
 /// Timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,14 +7,12 @@
 mod api_client;
 mod control;
 mod controller;
-mod error_response;
 mod events;
 #[cfg(test)]
 mod example_test;
 mod finalizers;
 mod followed;
 mod lease;
-mod new_event;
 mod queue;
 mod runner;
 mod status_writer;
@@ -24,9 +22,7 @@ pub mod testing;
 pub use api_client::{ApiClient, ApiRefusal, TIMEOUT, ignore_not_found, object_path};
 pub use control::Control;
 pub use controller::{Controller, Key, Next};
-pub use error_response::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 pub use events::EventObserver;
 pub use followed::{Change, Followed};
 pub use lease::{AnyReplica, LeaderLease, Permit};
-pub use new_event::{NewEvent, Regarding};
 pub use queue::Queue;

@@ -11,11 +11,12 @@ use neap_cluster::{
     ApiError, CompanionManifest, Event, EventRecord, EventSeverity, FIELD_MANAGER, HpaVersion,
     StatusWriter,
 };
+use neap_kube_access::{NewEvent, Regarding};
 use neap_units::{AutoscalerKind, ObjectKey};
 use serde_json::{Value, json};
 
 use crate::api_client::JSON;
-use crate::{ApiClient, NewEvent, Regarding, ignore_not_found, object_path};
+use crate::{ApiClient, ignore_not_found, object_path};
 
 impl ApiClient {
     async fn post_event(&self, event: &Event) -> Result<(), ApiError> {

@@ -8,7 +8,7 @@ use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
 use neap_api::ScaledObject;
 use neap_cluster::{KedaPresence, Owner, StatusWriter};
-use neap_kube::Scope;
+use neap_kube_access::Scope;
 use serde_json::{Value, json};
 
 use crate::fixture::{create, fixture};

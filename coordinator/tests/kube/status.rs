@@ -6,7 +6,7 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use neap_api::ScaledObject;
 use neap_cluster::{ConfigKind, ConfigReader, EventRecord, EventSeverity, StatusWriter};
-use neap_kube::KubeReader;
+use neap_kube_access::KubeReader;
 use serde_json::json;
 
 use crate::fixture::{create, fixture};

@@ -4,7 +4,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use neap_consensus::ports::Storage;
-use neap_kube::{ApiServerProbe, LeaderLabeler, StatefulSetClient};
+use neap_kube::{ApiServerProbe, LeaderLabeler};
+use neap_kube_access::StatefulSetClient;
 use neap_membership::{
     Exit, LeaseLimiter, Policy, Reconciler, annotate_own_pod, label_while_needed, recover,
 };

@@ -106,13 +106,13 @@ impl Client {
     }
 
     /// Returns a Kubernetes client that works over the simulated network.
-    pub(crate) fn kube_client(&self) -> neap_kube::Client {
+    pub(crate) fn kube_client(&self) -> neap_kube_access::Client {
         let client = self.clone();
         let service = tower::service_fn(move |request: Request<kube::client::Body>| {
             let client = client.clone();
             async move { client.send(request).await }
         });
-        neap_kube::Client::new(service, OWN_NAMESPACE)
+        neap_kube_access::Client::new(service, OWN_NAMESPACE)
     }
 
     async fn send(&self, request: Request<kube::client::Body>) -> io::Result<Response<Body>> {

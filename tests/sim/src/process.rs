@@ -13,7 +13,8 @@ use neap_consensus::{
 };
 use neap_control::LeaderLease;
 use neap_decider::{DeciderSettings, FORMAT};
-use neap_kube::{Discovery, KubeSource, Scope};
+use neap_kube::KubeSource;
+use neap_kube_access::{Discovery, Scope};
 use neap_membership::DELETED_POD_TIMEOUT;
 use neap_metrics::Metrics;
 use neap_poller::PollLimits;

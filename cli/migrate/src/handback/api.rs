@@ -13,7 +13,7 @@ use neap_client::hpa::{Hpa, companion_of};
 use neap_client::inventory::{dynamic_api, is_not_served, list, list_decodable, typed_api};
 use neap_client::{Scope, from_api, if_found};
 use neap_console::error::CliError;
-use neap_kube::UndecodableObject;
+use neap_kube_access::UndecodableObject;
 use serde_json::json;
 
 use crate::field_ownership::{MAX_ATTEMPTS, release_replicas};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_api::http::{RequestMetric, Route, RouteId, RouteKind};
 use neap_cluster::{AppProtocol, ClusterCache, Endpoint, Readiness, RouteEntry, ServiceInfo};
-use neap_kube::{BypassSlice, BypassSlices};
+use neap_kube_access::{BypassSlice, BypassSlices};
 use neap_units::ObjectKey;
 
 use crate::interceptors::{Entrance, Interceptors};

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use neap_cluster::{ClusterCache, PodInfo, Selector, ServiceInfo};
 use neap_consensus::{Consensus, LeaderView};
 use neap_control::{ApiClient, Control};
-use neap_kube::BypassSlices;
+use neap_kube_access::BypassSlices;
 use neap_signals::requests::OpenPorts;
 use neap_signals::{SamplingPlan, SignalStore};
 use neap_units::ObjectKey;

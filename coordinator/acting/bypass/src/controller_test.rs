@@ -7,7 +7,7 @@ use neap_cluster::testing::pod;
 use neap_cluster::{GroupPhase, GroupStatus, Readiness};
 use neap_control::testing::{FakeLease, Role};
 use neap_fakes::ApiServer;
-use neap_kube::{EndpointState, ObjectWatcher, Scope};
+use neap_kube_access::{EndpointState, ObjectWatcher, Scope};
 use neap_signals::{NodeTime, SeriesKey, Signal, SignalLimits, StreamWriter};
 use neap_triggers::Requests;
 use neap_units::clock::{BootClock, BootTime, ManualClock};
@@ -284,7 +284,7 @@ impl Bench {
     }
 
     /// Returns the slice of the route.
-    fn slice(&self) -> Option<Arc<neap_kube::BypassSlice>> {
+    fn slice(&self) -> Option<Arc<neap_kube_access::BypassSlice>> {
         let name = ObjectKey::new("shop", "web-bypass-neap");
         self.slices.borrow().by_name.get(&name).cloned()
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use neap_api::http::NamespacePorts;
 use neap_cluster::{PodInfo, Readiness};
-use neap_kube::{BypassSlice, EndpointState};
+use neap_kube_access::{BypassSlice, EndpointState};
 use neap_signals::requests::OpenPorts;
 
 /// The ports at which the interceptors serve the routes of all namespaces.

@@ -11,7 +11,7 @@ use neap_cluster::{
     ClusterCache, IpFamily, PodInfo, Readiness, ServiceInfo, ServiceName, TargetPort,
 };
 use neap_control::Key;
-use neap_kube::{BypassSlice, EndpointState, SliceEndpoint};
+use neap_kube_access::{BypassSlice, EndpointState, SliceEndpoint};
 use neap_units::ObjectKey;
 
 use crate::bypass::route_named;

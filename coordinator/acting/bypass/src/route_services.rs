@@ -10,7 +10,7 @@ use std::time::Duration;
 use neap_api::http::NamespacePorts;
 use neap_cluster::{ApiError, ClusterCache, ObjectKind};
 use neap_control::{ApiClient, Control, Controller, Next, Queue};
-use neap_kube::BypassSlices;
+use neap_kube_access::BypassSlices;
 use neap_limits::Backoff;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;

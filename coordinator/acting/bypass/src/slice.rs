@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use neap_cluster::{ApiError, Endpoint, IpFamily, PodInfo};
 use neap_control::{AnyReplica, ApiClient, Permit};
-use neap_kube::{BypassSlice, EndpointState, SliceEndpoint};
+use neap_kube_access::{BypassSlice, EndpointState, SliceEndpoint};
 use neap_units::{ObjectKey, PodUid};
 use serde_json::{Value, json};
 

@@ -17,7 +17,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use neap_cluster::partial::{PartialPod, PodConverter};
 use neap_cluster::{ApiError, PodInfo};
-use neap_kube::{BypassSlice, SliceEndpoint};
+use neap_kube_access::{BypassSlice, SliceEndpoint};
 use neap_limits::{Backoff, FairQueue};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use neap_cluster::ApiError;
-use neap_control::{AnyReplica, ApiClient, NewEvent, Regarding};
+use neap_control::{AnyReplica, ApiClient};
+use neap_kube_access::{NewEvent, Regarding};
 use neap_units::ObjectKey;
 use neap_units::clock::Clock;
 use tokio::sync::mpsc;

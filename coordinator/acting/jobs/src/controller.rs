@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_cluster::ApiError;
 use neap_control::{Change, Controller, Followed, Next, Queue};
-use neap_kube::{ScaledJobs, WatchedScaledJob};
+use neap_kube_access::{ScaledJobs, WatchedScaledJob};
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};

@@ -9,7 +9,7 @@ use std::time::Duration;
 use kube_core::ResourceExt;
 use neap_answers::jobs::{JobRound, JobState};
 use neap_api::Condition;
-use neap_kube::{ScaledJobs, WatchedScaledJob};
+use neap_kube_access::{ScaledJobs, WatchedScaledJob};
 use neap_outcomes::JobSink;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;

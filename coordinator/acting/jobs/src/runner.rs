@@ -9,7 +9,7 @@ use neap_api::condition::reason;
 use neap_api::{ScaledJob, annotations, keys, validate};
 use neap_cluster::ApiError;
 use neap_engine::jobs::JobDecision;
-use neap_kube::WatchedScaledJob;
+use neap_kube_access::WatchedScaledJob;
 use neap_metrics::JobPoll;
 use neap_poller::{PollResult, StreamNews, Subscription, push_failed_event};
 use neap_tasks::{Panic, isolate_future};

@@ -9,7 +9,7 @@ use neap_cluster::{ClusterCache, KedaPresence};
 use neap_control::ApiClient;
 use neap_control::testing::FakeLease;
 use neap_fakes::{ApiServer, status};
-use neap_kube::{KubeReader, WatchedScaledJob};
+use neap_kube_access::{KubeReader, WatchedScaledJob};
 use neap_poller::{AuthContext, PollEvent, PollLimits, Poller};
 use neap_triggers::driver::{TriggerType, reading};
 use neap_triggers::{

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use neap_cluster::{ClusterCache, EventRecord, EventSeverity};
 use neap_control::{ApiClient, Control};
-use neap_kube::Discovery;
+use neap_kube_access::Discovery;
 use neap_recommender::Recommender;
 use neap_size::rule;
 use neap_units::clock::Clock;

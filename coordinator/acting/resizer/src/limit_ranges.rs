@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use neap_kube::{DynamicWatch, Observed};
+use neap_kube_access::{DynamicWatch, Observed};
 use neap_size::json::limit_range;
 use neap_size::rule::LimitRange;
 use neap_units::ObjectKey;

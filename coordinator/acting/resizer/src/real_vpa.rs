@@ -15,7 +15,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use kube_core::{DynamicObject, ResourceExt};
 use neap_cluster::FIELD_MANAGER;
-use neap_kube::{DynamicWatch, Observed};
+use neap_kube_access::{DynamicWatch, Observed};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 

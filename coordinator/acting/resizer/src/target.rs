@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use neap_api::validate::is_object_name;
 use neap_cluster::{PodInfo, Selector};
-use neap_kube::scale_path;
+use neap_kube_access::scale_path;
 use neap_recommender::WorkloadKey;
 use neap_units::TargetRef;
 use neap_units::clock::BootTime;

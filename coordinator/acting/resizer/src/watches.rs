@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use kube_core::{ApiResource, GroupVersionKind};
 use neap_cluster::MAX_WATCH_AGE;
-use neap_kube::{DynamicWatch, ObjectWatcher, Observed, Scope};
+use neap_kube_access::{DynamicWatch, ObjectWatcher, Observed, Scope};
 use neap_tasks::isolate;
 use neap_units::clock::Clock;
 use parking_lot::Mutex;

@@ -7,7 +7,7 @@ use neap_cluster::ClusterCache;
 use neap_consensus::{Leader, LeaderId, LeaderView, Leadership, NodeId};
 use neap_fakes::{ApiServer, ISSUER, TokenMaker};
 use neap_identity::{Identity, IdentityConfig};
-use neap_kube::KubeReader;
+use neap_kube_access::KubeReader;
 use neap_proto::node::AgentMessage;
 use neap_proto::node::node_service_client::NodeServiceClient;
 use neap_server::TlsIncoming;

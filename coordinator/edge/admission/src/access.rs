@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use neap_api::{ScaledObject, TriggerAuthenticationSpec};
 use neap_control::{AnyReplica, ApiClient};
-use neap_kube::Discovery;
+use neap_kube_access::Discovery;
 use neap_units::TargetRef;
 use serde_json::{Value, json};
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 use kube_core::{Resource, ResourceExt};
 use neap_api::annotations;
 use neap_cluster::{ClusterCache, MemoryPool, MemoryUse, RouteObject};
-use neap_kube::ScaledJobs;
+use neap_kube_access::ScaledJobs;
 use neap_units::clock::Clock;
 use serde::Serialize;
 use serde_json::value::RawValue;

@@ -20,7 +20,7 @@ use neap_api::{
 use neap_cluster::{ClusterCache, ConfigReader, TargetProblem};
 use neap_control::{AnyReplica, ApiClient};
 use neap_decision::CompiledSpec;
-use neap_kube::{Discovery, ScaledJobs};
+use neap_kube_access::{Discovery, ScaledJobs};
 use neap_triggers::cron::times_of;
 use neap_triggers::lint::{self, Known, Warning};
 use neap_units::{ObjectKey, TargetRef};

@@ -1,7 +1,7 @@
 //! Tests of the answers to admission requests.
 
 use neap_fakes::ApiServer;
-use neap_kube::{KubeReader, Watched};
+use neap_kube_access::{KubeReader, Watched};
 use neap_units::clock::SystemClock;
 
 use super::*;

@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::Api;
-use neap_kube::coordinator_pods;
+use neap_kube_access::coordinator_pods;
 
 /// Checks the pods of the other coordinators.
 pub(super) struct ReadyPeers {

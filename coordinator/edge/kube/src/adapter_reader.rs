@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use kube::Client;
 use neap_cluster::{MetricItem, MetricQuery, MetricSubject, Selector, TargetProblem};
+use neap_kube_access::Discovery;
+use neap_kube_access::metrics_request::{RequestError, escape, get, in_time, served_versions};
 use neap_units::Quantity;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
 use serde::Deserialize;
-
-use crate::metrics_request::{RequestError, escape, get, in_time, served_versions};
-use crate::source::Discovery;
 
 /// Time for which the version of the custom metrics API is remembered, as in the controller.
 const VERSION_KNOWN_FOR: Duration = Duration::from_secs(15);

@@ -10,13 +10,12 @@ use neap_api::trigger_authentication::TriggerAuthenticationStatus;
 use neap_api::{AuthenticationKind, ScaleTrigger};
 use neap_cluster::{ApiError, ClusterCache, EventRecord, EventSeverity};
 use neap_control::{ApiClient, Control, Controller, Next, Queue, object_path};
+use neap_kube_access::ScaledJobs;
 use neap_limits::Backoff;
 use neap_units::ObjectKey;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::watch;
-
-use crate::ScaledJobs;
 
 /// Time between two passes.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use http::Request;
 use http::header::USER_AGENT;
-use kube::api::PatchParams;
 use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config};
-use neap_cluster::FIELD_MANAGER;
 use neap_control::TIMEOUT;
 use tower::util::MapRequestLayer;
 
@@ -38,14 +36,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(150);
 /// [`ClientError`].
 pub async fn infer_client(pod_name: &str) -> Result<Client, ClientError> {
     create_client(Config::infer().await?, pod_name)
-}
-
-/// Returns the parameters of a patch by a coordinator.
-pub(crate) fn patch_params() -> PatchParams {
-    PatchParams {
-        field_manager: Some(FIELD_MANAGER.to_owned()),
-        ..PatchParams::default()
-    }
 }
 
 /// Creates a client that all parts of the coordinator share. Each request in flight has its own connection, so a scale

@@ -16,12 +16,10 @@ use neap_api::keys::FINALIZER;
 use neap_api::{ClusterTriggerAuthentication, ScaledJob, TriggerAuthentication};
 use neap_cluster::ApiError;
 use neap_control::{ApiClient, Control, Controller, Key, Next, Queue};
+use neap_kube_access::{ObjectWatcher, WatchHandler, dynamic_api, includes};
 use neap_limits::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::ObjectWatcher;
-use crate::source::{WatchHandler, dynamic_api, includes};
 
 /// Time between two attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);

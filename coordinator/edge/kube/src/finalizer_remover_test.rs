@@ -5,12 +5,12 @@ use kube::Client;
 use neap_cluster::{ClusterCache, KedaPresence};
 use neap_control::testing::{FakeLease, held_lease};
 use neap_fakes::ApiServer;
+use neap_kube_access::Scope;
 use neap_units::clock::SystemClock;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::Scope;
 
 const JOBS: &str = "/apis/keda.sh/v1alpha1/scaledjobs";
 const AUTHENTICATIONS: &str = "/apis/keda.sh/v1alpha1/triggerauthentications";

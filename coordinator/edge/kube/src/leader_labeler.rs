@@ -14,16 +14,12 @@ use kube::{Client, ResourceExt};
 use neap_api::annotations::LEADER_ID;
 use neap_cluster::FIELD_MANAGER;
 use neap_consensus::{Consensus, LeaderId, LeaderView};
-use neap_control::{NewEvent, Regarding};
+use neap_kube_access::{COORDINATOR_LEASE, NewEvent, Regarding, patch_params};
 use neap_units::clock::Clock;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::patch_params;
-
-/// Name of the Lease.
-pub(crate) const LEASE: &str = "neap-coordinator";
 /// Label of the leader's pod.
 const ROLE_LABEL: &str = "neap.dev/role";
 /// `leaseDurationSeconds` of the Lease.
@@ -151,10 +147,13 @@ impl LeaderLabeler {
     /// Creates or renews the Lease. Returns the transition, or `None` if the Lease already named this leadership.
     async fn write_lease(&self, id: LeaderId) -> Result<Option<Transition>, kube::Error> {
         let now = self.clock.wall();
-        let Some(current) = self.with_timeout(self.leases.get_opt(LEASE)).await? else {
+        let Some(current) = self
+            .with_timeout(self.leases.get_opt(COORDINATOR_LEASE))
+            .await?
+        else {
             let lease = Lease {
                 metadata: ObjectMeta {
-                    name: Some(LEASE.to_owned()),
+                    name: Some(COORDINATOR_LEASE.to_owned()),
                     annotations: Some([(LEADER_ID.key.to_owned(), id.to_string())].into()),
                     ..ObjectMeta::default()
                 },
@@ -192,7 +191,7 @@ impl LeaderLabeler {
             patch["spec"]["leaseTransitions"] = json!(spec.lease_transitions.unwrap_or(0) + 1);
         }
         let (params, patch) = (patch_params(), Patch::Merge(patch));
-        self.with_timeout(self.leases.patch(LEASE, &params, &patch))
+        self.with_timeout(self.leases.patch(COORDINATOR_LEASE, &params, &patch))
             .await?;
         Ok((!is_renewal).then_some(Transition {
             time: now,
@@ -224,7 +223,7 @@ impl LeaderLabeler {
                 api_version: "coordination.k8s.io/v1",
                 kind: "Lease",
                 namespace: &self.namespace,
-                name: LEASE,
+                name: COORDINATOR_LEASE,
                 uid: None,
             },
             pod_name: &self.pod_name,

@@ -21,18 +21,20 @@ fn leader_id(term: u64, node: u64) -> LeaderId {
 /// Returns the labeler of neap-coordinator-1 and an API server with this Lease and these labelled pods.
 fn labeler(lease: Option<Value>, labelled: &[&str]) -> (ApiServer, LeaderLabeler) {
     let (server, client) = ApiServer::new();
-    let answer = json!({"metadata": {"name": LEASE}});
+    let answer = json!({"metadata": {"name": COORDINATOR_LEASE}});
     if let Some(lease) = lease {
-        server.get(&format!("{LEASES}/{LEASE}"), lease);
+        server.get(&format!("{LEASES}/{COORDINATOR_LEASE}"), lease);
     }
     server.post(LEASES, answer.clone());
     server.post(EVENTS, json!({}));
     let pod = |name: &str| json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadata", "metadata": {"name": name}});
     let items: Vec<Value> = labelled.iter().map(|name| pod(name)).collect();
     server.get(PODS, json!({"apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadataList", "metadata": {}, "items": items}));
-    server.handle(Method::PATCH, &format!("{LEASES}/{LEASE}"), move |_| {
-        (200, Vec::new(), answer.clone())
-    });
+    server.handle(
+        Method::PATCH,
+        &format!("{LEASES}/{COORDINATOR_LEASE}"),
+        move |_| (200, Vec::new(), answer.clone()),
+    );
     for name in ["neap-coordinator-0", "neap-coordinator-1"] {
         let answer = pod(name);
         server.handle(Method::PATCH, &format!("{PODS}/{name}"), move |_| {
@@ -49,7 +51,7 @@ fn labeler(lease: Option<Value>, labelled: &[&str]) -> (ApiServer, LeaderLabeler
 }
 
 fn lease(holder: &str, leader: LeaderId) -> Value {
-    json!({"metadata": {"name": LEASE, "annotations": {"neap.dev/leader-id": leader.to_string()}},
+    json!({"metadata": {"name": COORDINATOR_LEASE, "annotations": {"neap.dev/leader-id": leader.to_string()}},
            "spec": {"holderIdentity": holder, "leaseTransitions": 4}})
 }
 
@@ -82,7 +84,7 @@ async fn a_new_leader_removes_the_label_of_the_former_and_names_it_in_the_event(
     labeler.publish(leader_id(2, 7), true).await.unwrap();
     let patch = server.last(&format!("{PODS}/neap-coordinator-0")).body;
     assert_eq!(patch, json!({"metadata": {"labels": {ROLE_LABEL: null}}}));
-    let lease = server.last(&format!("{LEASES}/{LEASE}")).body;
+    let lease = server.last(&format!("{LEASES}/{COORDINATOR_LEASE}")).body;
     assert_eq!(lease["spec"]["leaseTransitions"], 5);
     let note = server.last(EVENTS).body["note"]
         .as_str()
@@ -134,7 +136,7 @@ async fn an_event_that_failed_is_recorded_at_the_next_attempt() {
     labeler.publish(leader_id(2, 7), true).await.unwrap_err();
     // The first attempt has updated the Lease.
     server.get(
-        &format!("{LEASES}/{LEASE}"),
+        &format!("{LEASES}/{COORDINATOR_LEASE}"),
         lease("neap-coordinator-1", leader_id(2, 7)),
     );
     server.post(EVENTS, json!({}));
@@ -182,7 +184,10 @@ async fn a_leader_that_is_deposed_while_it_reads_the_lease_does_not_write_it() {
     let replicas = Replicas::formed(1).await;
     let member = replicas.members()[0].clone();
     let (server, labeler) = labeler(None, &[]);
-    let (path, stop) = (format!("{LEASES}/{LEASE}"), CancellationToken::new());
+    let (path, stop) = (
+        format!("{LEASES}/{COORDINATOR_LEASE}"),
+        CancellationToken::new(),
+    );
     let (deposed, stopping) = (member.clone(), stop.clone());
     server.handle(Method::GET, &path, move |_| {
         deposed.limit_lease(Duration::ZERO);

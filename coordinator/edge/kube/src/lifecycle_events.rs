@@ -7,11 +7,11 @@ use std::time::Duration;
 use kube::{Resource, ResourceExt};
 use neap_cluster::{ClusterCache, EventRecord};
 use neap_control::Control;
+use neap_kube_access::ScaledJobs;
 use neap_units::ObjectKey;
 use neap_units::clock::Clock;
 use tokio::sync::watch;
 
-use crate::ScaledJobs;
 use crate::keda_wording::{self, Kind};
 
 /// Pause after a comparison, for each object that it covered. It bounds the share of time that comparisons take. An
@@ -146,7 +146,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::Watched;
+    use neap_kube_access::Watched;
 
     fn object<K: DeserializeOwned>(uid: &str, spec: &Value) -> K {
         let metadata = json!({"namespace": "shop", "name": "web", "uid": uid});

@@ -19,12 +19,11 @@ use neap_cluster::{
     UpdatedScale,
 };
 use neap_consensus::LeaderId;
-use neap_control::{DEFAULT_RETRY_AFTER, retry_after, status_message};
+use neap_kube_access::{DEFAULT_RETRY_AFTER, Discovery, retry_after, scale_path, status_message};
 use neap_units::TargetRef;
 use neap_units::clock::{BootTime, Clock};
 use serde_json::{Value, json};
 
-use crate::source::Discovery;
 use crate::user_agent;
 
 /// Timeout of a read. A write has the deadline that the caller gives.
@@ -219,20 +218,6 @@ fn patch_body(replicas: i32, precondition: Precondition<'_>) -> (&'static str, V
             (JSON_PATCH, body)
         }
     }
-}
-
-/// Returns the URL path of the target's scale subresource.
-pub fn scale_path(resource: &ScaleResource, target: &TargetRef) -> String {
-    let prefix = if resource.group.is_empty() {
-        "/api"
-    } else {
-        "/apis"
-    };
-    let (version, plural) = (resource.api_version(), &resource.plural);
-    format!(
-        "{prefix}/{version}/namespaces/{}/{plural}/{}/scale",
-        target.namespace, target.name
-    )
 }
 
 async fn parse_response(response: Response<Body>) -> Result<Scale, ScaleError> {

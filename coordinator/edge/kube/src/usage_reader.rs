@@ -9,6 +9,7 @@ use kube::Client;
 use neap_cluster::{
     ContainerUsage, MetricItem, MetricQuery, PodUsage, Selector, UsageError, UsageReader,
 };
+use neap_kube_access::metrics_request::{RequestError, escape, get, in_time};
 use neap_units::clock::{BootTime, Clock};
 use neap_units::{Quantity, parse_go_duration};
 use serde::Deserialize;
@@ -16,7 +17,6 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 
 use crate::adapter_reader::AdapterReader;
-use crate::metrics_request::{RequestError, escape, get, in_time};
 
 /// The version that the HPA reads.
 const API: &str = "/apis/metrics.k8s.io/v1beta1";

@@ -2,12 +2,12 @@
 
 use neap_cluster::MetricSubject;
 use neap_fakes::ApiServer;
+use neap_kube_access::metrics_request::MAX_RESPONSE_BYTES;
 use neap_units::MilliValue;
 use neap_units::clock::ManualClock;
 use serde_json::json;
 
 use super::*;
-use crate::metrics_request::MAX_RESPONSE_BYTES;
 
 const PODS: &str = "/apis/metrics.k8s.io/v1beta1/namespaces/shop/pods";
 

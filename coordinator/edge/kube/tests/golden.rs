@@ -20,10 +20,8 @@ use neap_consensus::{Leader, LeaderId, LeaderView, Leadership, NodeId};
 use neap_control::ApiClient;
 use neap_control::testing::held_lease;
 use neap_fakes::ApiServer;
-use neap_kube::{
-    BypassSlices, Claimant, KubeAnnotator, KubeBufferWriter, LeaderLabeler, ObjectWatcher, Scope,
-    StatefulSetClient,
-};
+use neap_kube::{KubeAnnotator, KubeBufferWriter, LeaderLabeler};
+use neap_kube_access::{BypassSlices, Claimant, ObjectWatcher, Scope, StatefulSetClient};
 use neap_replicas::Replicas;
 use neap_units::ObjectKey;
 use neap_units::clock::SystemClock;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::{Consensus, Forming};
-use neap_kube::{Claimant, CoordinatorPod, StatefulSetClient, StatefulSetError};
+use neap_kube_access::{Claimant, CoordinatorPod, StatefulSetClient, StatefulSetError};
 use neap_units::clock::{BootTime, Clock};
 
 use crate::fence_plan::{Plan, Survey};

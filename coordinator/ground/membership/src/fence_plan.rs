@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use neap_consensus::VoterState;
-use neap_kube::{CoordinatorPod, StatefulSetState};
+use neap_kube_access::{CoordinatorPod, StatefulSetState};
 
 use crate::RecoveryRequest;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::{Consensus, NodeId};
-use neap_kube::{CoordinatorPod, StatefulSetClient, StatefulSetError};
+use neap_kube_access::{CoordinatorPod, StatefulSetClient, StatefulSetError};
 use neap_units::clock::Clock;
 
 use crate::problem_log::ProblemLog;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::{Consensus, LeaveError};
-use neap_kube::{StatefulSetClient, StatefulSetError};
+use neap_kube_access::{StatefulSetClient, StatefulSetError};
 use neap_units::clock::Clock;
 
 /// Maximum time to read the StatefulSet and leave. It is well below the pod's termination grace period.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::Consensus;
-use neap_kube::StatefulSetClient;
+use neap_kube_access::StatefulSetClient;
 use neap_units::clock::Clock;
 
 /// Delay after a failed request.

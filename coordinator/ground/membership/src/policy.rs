@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use neap_consensus::{MemberStatus, Status};
-use neap_kube::{RECOVER_ANNOTATION, StatefulSetState};
+use neap_kube_access::{RECOVER_ANNOTATION, StatefulSetState};
 
 use super::RecoveryRequest;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::{Consensus, OtherVoter, VoterState};
-use neap_kube::{StatefulSetClient, StatefulSetError};
+use neap_kube_access::{StatefulSetClient, StatefulSetError};
 use neap_units::clock::Clock;
 
 /// Interval at which the other voters are asked.

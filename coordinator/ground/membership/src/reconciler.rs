@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use neap_consensus::Consensus;
-use neap_kube::{Claimant, CoordinatorPod, StatefulSetClient, StatefulSetState};
+use neap_kube_access::{Claimant, CoordinatorPod, StatefulSetClient, StatefulSetState};
 use neap_units::clock::{BootTime, Clock};
 
 use super::fence::{Fence, is_fenced};
@@ -224,7 +224,7 @@ mod recovery_tests;
 #[cfg(test)]
 mod tests {
     use neap_fakes::{ApiServer, STATEFUL_SET_PATH, stateful_set};
-    use neap_kube::RECOVER_ANNOTATION;
+    use neap_kube_access::RECOVER_ANNOTATION;
     use neap_replicas::Replicas;
     use neap_units::clock::SystemClock;
     use serde_json::json;

@@ -12,7 +12,7 @@ use std::path::Path;
 
 use neap_consensus::ports::Storage;
 use neap_consensus::{OtherVoter, RecoverError, Status, VoterState};
-use neap_kube::{CoordinatorPod, StatefulSetClient};
+use neap_kube_access::{CoordinatorPod, StatefulSetClient};
 
 use crate::pod_name::ordinal_name;
 

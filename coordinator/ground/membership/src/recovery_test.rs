@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use axum::http::Method;
 use neap_fakes::{Answer, ApiServer, Sent, status};
-use neap_kube::RECOVER_ANNOTATION;
+use neap_kube_access::RECOVER_ANNOTATION;
 use neap_units::clock::ManualClock;
 use serde_json::{Value, json};
 

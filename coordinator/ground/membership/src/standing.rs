@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use neap_consensus::{NodeId, OtherVoter, VoterState};
-use neap_kube::CoordinatorPod;
+use neap_kube_access::CoordinatorPod;
 use neap_units::clock::BootTime;
 
 use crate::fence_plan::{PATIENCE, PATIENCE_IN_DOUBT};

@@ -8,7 +8,7 @@ use kube_core::object::HasSpec;
 use neap_api::cloud_event_source::CloudEventSourceSpec;
 use neap_cluster::ApiError;
 use neap_control::{Change, Controller, Followed, Next, Queue, object_path};
-use neap_kube::{Watched, WatchedKind, WatchedObjects};
+use neap_kube_access::{Watched, WatchedKind, WatchedObjects};
 use neap_units::ObjectKey;
 use tokio::sync::watch;
 

@@ -12,7 +12,7 @@ use neap_cluster::{ClusterCache, EventRecord, EventSeverity, KedaPresence, Objec
 use neap_control::testing::{FakeLease, held_lease};
 use neap_control::{ApiClient, EventObserver};
 use neap_fakes::ApiServer;
-use neap_kube::{Client, KubeReader, Watched, WatchedObjects};
+use neap_kube_access::{Client, KubeReader, Watched, WatchedObjects};
 use neap_poller::AuthContext;
 use neap_secret_stores::SecretStores;
 use neap_triggers::TriggerContext;

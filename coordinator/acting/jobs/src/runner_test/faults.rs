@@ -1,7 +1,7 @@
 //! Late leases, new leaders and panics.
 
 use neap_control::testing::Role;
-use neap_kube::ScaledJobs;
+use neap_kube_access::ScaledJobs;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::*;

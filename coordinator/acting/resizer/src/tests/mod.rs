@@ -17,7 +17,7 @@ use neap_consensus::leader_view_channel;
 use neap_control::ApiClient;
 use neap_control::testing::{FakeLease, Role};
 use neap_fakes::ApiServer;
-use neap_kube::{Discovery, ObjectWatcher, Scope};
+use neap_kube_access::{Discovery, ObjectWatcher, Scope};
 use neap_recommender::{Recommender, RecommenderParts, SizeSettings, WorkloadKey, write_file};
 use neap_replicas::Replicas;
 use neap_signals::{SignalLimits, SignalStore};
@@ -44,7 +44,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 /// The StatefulSet `shop/web`, whose only pod has used 500m for two days and requests 100m.
 struct Test {
     server: ApiServer,
-    client: neap_kube::Client,
+    client: neap_kube_access::Client,
     context: Arc<ResizerContext>,
     clock: ManualClock,
     store: Arc<SignalStore>,

@@ -1,5 +1,5 @@
 use kube_core::{ApiResource, GroupVersionKind};
-use neap_kube::{DynamicWatch, Observed};
+use neap_kube_access::{DynamicWatch, Observed};
 use neap_units::clock::BootClock;
 
 use super::*;

@@ -1,6 +1,6 @@
 use kube_core::{ApiResource, GroupVersionKind};
 use neap_cluster::ScalingPauses;
-use neap_kube::{DynamicWatch, Observed};
+use neap_kube_access::{DynamicWatch, Observed};
 
 use super::*;
 use crate::controller::Resizer;

@@ -11,11 +11,10 @@ use kube::core::DeserializeGuard;
 use neap_api::CapacityPolicy;
 use neap_cluster::partial::{PartialNode, node_info};
 use neap_cluster::{CapacityObjects, ClusterCache};
+use neap_kube_access::{Scope, Watch, WatchHandler, includes, run_watch};
 use neap_units::clock::Clock;
 use neap_units::{NodeName, ObjectKey};
 use tokio_util::sync::CancellationToken;
-
-use crate::source::{Scope, Watch, WatchHandler, includes, run_watch};
 
 /// Fills [`CapacityObjects`] from an API server.
 pub struct CapacityWatches {

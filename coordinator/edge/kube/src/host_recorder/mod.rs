@@ -15,12 +15,12 @@ use neap_api::ClusterTriggerAuthentication;
 use neap_cluster::shared_hosts::{HostFinder, HostRecord, Namespaces, RecordState};
 use neap_cluster::{ApiError, ClusterCache, EventRecord, EventSeverity};
 use neap_control::{ApiClient, Control, Controller, Next, Queue, object_path};
+use neap_kube_access::Scope;
 use neap_limits::Backoff;
 use neap_units::ObjectKey;
 use serde_json::json;
 
 use self::survey::Survey;
-use crate::Scope;
 
 /// Time between two looks at the cache.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -9,13 +9,12 @@ use kube::core::DeserializeGuard;
 use neap_api::{ClusterTriggerAuthentication, ScaledObject, TriggerAuthentication};
 use neap_cluster::partial::{PartialHpa, PartialPod, PodConverter, hpa_info};
 use neap_cluster::{ClusterCache, ObjectKind};
+use neap_kube_access::{WatchError, WatchHandler, includes};
 use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
 
-use super::scope::includes;
 use super::sync_progress::SyncProgress;
-use super::watch::{WatchError, WatchHandler};
 
 /// Writes the objects of one kind to the cache.
 pub(super) trait CachedKind: Default + Send + 'static {

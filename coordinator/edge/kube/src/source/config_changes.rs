@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use kube::api::PartialObjectMeta;
 use neap_cluster::{ClusterCache, ConfigKey, ConfigKind};
-
-use super::watch::WatchHandler;
+use neap_kube_access::WatchHandler;
 
 /// Handles a watch of objects of the type `K`.
 pub(super) struct ConfigHandler<K> {

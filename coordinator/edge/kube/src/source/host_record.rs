@@ -6,10 +6,10 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::ConfigMap;
 use neap_cluster::ClusterCache;
 use neap_cluster::shared_hosts::{HostRecord, RecordState};
+use neap_kube_access::{WatchError, WatchHandler};
 use neap_units::clock::BootTime;
 
 use super::sync_progress::SyncProgress;
-use super::watch::{WatchError, WatchHandler};
 
 /// Handles the watch of the ConfigMap.
 pub(super) struct HostRecordHandler {

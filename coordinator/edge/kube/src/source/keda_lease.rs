@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use neap_cluster::{ClusterCache, KedaPresence, KedaScope};
+use neap_kube_access::{WatchError, WatchHandler, is_forbidden};
 use neap_units::ObjectKey;
 use neap_units::clock::{BootTime, Clock};
 use parking_lot::Mutex;
@@ -20,7 +21,6 @@ use super::cached_kinds::key_of;
 use super::keda_operator::{KedaInstallation, KedaOperator};
 use super::keda_pods::OperatorPods;
 use super::sync_progress::SyncProgress;
-use super::watch::{WatchError, WatchHandler, is_forbidden};
 
 /// Default name of the Lease, in the namespace of the operator (flag `--leader-election-id` of KEDA).
 pub(super) const KEDA_LEASE: &str = "operator.keda.sh";

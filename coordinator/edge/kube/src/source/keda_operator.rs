@@ -11,13 +11,12 @@ use futures::future::{OptionFuture, join};
 use k8s_openapi::kube_aggregator::pkg::apis::apiregistration::v1::APIService;
 use kube::api::Api;
 use neap_cluster::ObjectKind;
+use neap_kube_access::{ObjectWatcher, WatchError, WatchHandler};
 use neap_units::clock::BootTime;
 
 use super::keda_lease::{KedaLeases, LeaseHandler, LeaseScope};
 use super::keda_pods::PodHandler;
 use super::sync_progress::SyncProgress;
-use super::watch::{WatchError, WatchHandler};
-use crate::ObjectWatcher;
 
 /// Name of the APIService of external metrics.
 pub(super) const EXTERNAL_METRICS: &str = "v1beta1.external.metrics.k8s.io";

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Pod;
 use neap_cluster::{KedaPod, KedaScope};
+use neap_kube_access::{WatchError, WatchHandler};
 use neap_units::clock::BootTime;
 
 use super::keda_lease::KedaLeases;
-use super::watch::{WatchError, WatchHandler};
 
 /// The pods of all operators in KEDA's namespace.
 #[derive(Debug, Default)]

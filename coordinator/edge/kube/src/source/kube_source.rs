@@ -12,6 +12,7 @@ use neap_cluster::shared_hosts::HostRecord;
 use neap_cluster::{
     ClusterCache, ConfigKind, Heartbeat, ObjectKind, ObjectSource, ScalingPauses, SourceError,
 };
+use neap_kube_access::{Discovery, NamespacedApis, ObjectWatcher, Scope, Watch, WatchHandler};
 use neap_tasks::Tasks;
 use neap_units::clock::Clock;
 use serde::de::DeserializeOwned;
@@ -22,7 +23,6 @@ use super::cached_kinds::{
     TriggerAuthentications,
 };
 use super::config_changes::ConfigHandler;
-use super::discovery::Discovery;
 use super::host_record::HostRecordHandler;
 use super::keda_lease::{KEDA_LEASE, KedaLeases, LeaseHandler, LeaseScope};
 use super::keda_operator::{
@@ -31,11 +31,8 @@ use super::keda_operator::{
 use super::members::{Deployments, Jobs, StatefulSets};
 use super::pauses::PausesHandler;
 use super::routes::{HttpScaledObjects, InterceptorRoutes, Services};
-use super::scope::{NamespacedApis, Scope};
 use super::sync_progress::SyncProgress;
 use super::targets::TargetWatches;
-use super::watch::{Watch, WatchHandler};
-use crate::ObjectWatcher;
 
 /// Time for the watches to end after a shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);

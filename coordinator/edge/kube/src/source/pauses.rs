@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use neap_cluster::{ClusterCache, ScalingPauses};
+use neap_kube_access::{WatchError, WatchHandler};
 use neap_units::clock::BootTime;
 
 use super::sync_progress::SyncProgress;
-use super::watch::{WatchError, WatchHandler};
 
 /// Handles the watch of the ConfigMap. Without the ConfigMap, nothing is paused.
 pub(super) struct PausesHandler {

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use neap_cluster::{ClusterCache, ObjectKind};
+use neap_kube_access::{WatchError, is_forbidden, is_unwatchable};
 use neap_units::clock::BootTime;
 use parking_lot::Mutex;
-
-use super::watch::{WatchError, is_forbidden, is_unwatchable};
 
 /// The progress of one watch.
 ///

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use neap_cluster::{ClusterCache, ContainerRole, Labels, PodInfo, Readiness, Selector};
-use neap_kube::NodeLabels;
+use neap_kube_access::NodeLabels;
 use neap_signals::{NodeView, SeriesKey, Signal, SignalStore, Subject};
 use neap_triggers::RESOURCE_WINDOW;
 use neap_units::NodeName;

@@ -9,13 +9,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use neap_cluster::partial::{ManagedFields, PartialWorkload, last_writer, workload_info};
 use neap_cluster::{ClusterCache, Moment, TargetId, TargetInfo, TargetState};
+use neap_kube_access::{WatchError, WatchHandler, includes, is_forbidden, is_unwatchable};
 use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 
 use super::reader::refuse_target;
 use super::resource::{ObjectName, TargetResource};
-use crate::source::scope::includes;
-use crate::source::watch::{WatchError, WatchHandler, is_forbidden, is_unwatchable};
 
 /// An object that can be a target.
 pub(super) trait TargetObject: kube::Resource + Sized {

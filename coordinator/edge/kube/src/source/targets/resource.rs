@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use kube::core::ApiResource;
 use neap_cluster::{ScaleResource, TargetId, TargetProblem};
+use neap_kube_access::includes;
 use neap_limits::FairQueue;
 use neap_units::TargetRef;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-
-use crate::source::scope::includes;
 
 /// Maximum number of concurrent reads per resource. One namespace has at most half of them.
 const READ_SLOTS: usize = 16;

@@ -13,6 +13,7 @@ use neap_cluster::partial::PartialWorkload;
 use neap_cluster::{
     Autoscaler, ClusterCache, ObjectKind, ScaleResource, TargetId, TargetProblem, TargetState,
 };
+use neap_kube_access::{Discovery, Scope, Watch, dynamic_api, run_watch};
 use neap_units::TargetRef;
 use neap_units::clock::Clock;
 use serde::de::DeserializeOwned;
@@ -22,9 +23,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::handlers::{TargetObject, TargetWatch};
 use super::resource::{ObjectName, TargetResource};
-use crate::source::discovery::Discovery;
-use crate::source::scope::{Scope, dynamic_api};
-use crate::source::watch::{Watch, run_watch};
 
 /// Delay before kinds that the API server does not serve yet are looked up again.
 const RETRY_DELAY: Duration = Duration::from_secs(10);

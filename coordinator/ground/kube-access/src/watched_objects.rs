@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::source::{NamespacedApis, Scope, Watch, WatchHandler, includes, run_watch};
+use crate::{NamespacedApis, Scope, Watch, WatchHandler, includes, run_watch};
 
 /// All objects of a kind. The keys of cluster-scoped ones have an empty namespace.
 pub type WatchedObjects<K> = BTreeMap<ObjectKey, Arc<Watched<K>>>;
@@ -103,17 +103,13 @@ impl ObjectWatcher {
     }
 
     /// Describes a watch, whose age the cache records under `name`.
-    pub(crate) fn watch_of<K>(
-        &self,
-        api: Api<K>,
-        name: &str,
-        namespace: Option<Arc<str>>,
-    ) -> Watch<K> {
+    pub fn watch_of<K>(&self, api: Api<K>, name: &str, namespace: Option<Arc<str>>) -> Watch<K> {
         let now = self.clock.boottime();
         Watch::new(api, self.cache.add_watch(name.into(), namespace, now))
     }
 
-    pub(crate) async fn run<K, H>(&self, watch: Watch<K>, mut handler: H)
+    /// Runs one watch until `stop` is cancelled.
+    pub async fn run<K, H>(&self, watch: Watch<K>, mut handler: H)
     where
         K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
         H: WatchHandler<Object = K, Key: Send> + Send,

@@ -1,4 +1,5 @@
-//! Requests to the metrics APIs. Other servers answer them through the API server, so time and size are limited.
+//! Requests to the metrics APIs, and for the versions of a group. Other servers may answer them through the API server,
+//! so time and size are limited.
 
 use std::time::Duration;
 
@@ -8,39 +9,40 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::Client;
 use kube::client::Body;
 use neap_api::validate::is_object_name;
-use neap_control::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
+
+use crate::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 
 /// Time limit of one read, with all its requests.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of a response. The usage of a pod has about 700 bytes, most of them labels.
-pub(crate) const MAX_RESPONSE_BYTES: usize = 16 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// Number of characters that are kept of an error.
 const MAX_MESSAGE_LENGTH: usize = 500;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// Why a request has no result.
-pub(crate) enum RequestError {
+pub enum RequestError {
     /// Has no message if nobody serves the API.
     NotFound(Option<String>),
+    /// With the message of the server.
     Forbidden(String),
     /// With the time that the server has asked to wait.
     Throttled(String, Duration),
+    /// Any other failure, with its message.
     Other(String),
 }
 
 impl RequestError {
-    pub(crate) fn other(reason: impl ToString) -> Self {
+    /// Creates [`Self::Other`] with a message of limited length.
+    pub fn other(reason: impl ToString) -> Self {
         Self::Other(shorten(&reason.to_string()))
     }
 }
 
 /// Reads the JSON at `url`.
-pub(crate) async fn get<T: DeserializeOwned>(
-    client: &Client,
-    url: &str,
-) -> Result<T, RequestError> {
+pub async fn get<T: DeserializeOwned>(client: &Client, url: &str) -> Result<T, RequestError> {
     let request = http::Request::get(url).body(Body::empty());
     let response = client.send(request.map_err(RequestError::other)?).await;
     let (parts, body) = response.map_err(RequestError::other)?.into_parts();
@@ -63,10 +65,7 @@ pub(crate) async fn get<T: DeserializeOwned>(
 }
 
 /// Returns the versions of an API group, the preferred one first.
-pub(crate) async fn served_versions(
-    client: &Client,
-    group: &str,
-) -> Result<Vec<String>, RequestError> {
+pub async fn served_versions(client: &Client, group: &str) -> Result<Vec<String>, RequestError> {
     // It becomes part of a path.
     if !is_object_name(group) {
         return Err(RequestError::NotFound(None));
@@ -84,13 +83,13 @@ pub(crate) async fn served_versions(
 }
 
 /// Runs `read` within the time limit.
-pub(crate) async fn in_time<T>(read: impl Future<Output = T>) -> Result<T, RequestError> {
+pub async fn in_time<T>(read: impl Future<Output = T>) -> Result<T, RequestError> {
     let result = tokio::time::timeout(TIMEOUT, read).await;
     result.map_err(|_| RequestError::Other(format!("no response within {} s", TIMEOUT.as_secs())))
 }
 
 /// Escapes a segment of a path, or the value of a parameter.
-pub(crate) fn escape(text: &str) -> PercentEncode<'_> {
+pub fn escape(text: &str) -> PercentEncode<'_> {
     utf8_percent_encode(text, RESERVED)
 }
 

@@ -81,7 +81,7 @@ impl Discovery {
 
     /// Like [`resolve`](Self::resolve), but takes another version if that of `target` lacks the kind. The HPA controller
     /// ignores the version, so HPAs still work that name one which has been removed.
-    pub(crate) async fn resolve_in_group(
+    pub async fn resolve_in_group(
         &self,
         target: &TargetRef,
     ) -> Result<Arc<ScaleResource>, TargetProblem> {
@@ -91,7 +91,7 @@ impl Discovery {
     }
 
     /// Returns the plural of any kind, also of one that cannot be scaled. `None` if the API server does not serve it.
-    pub(crate) async fn plural(
+    pub async fn plural(
         &self,
         api_version: &str,
         kind: &str,
@@ -172,14 +172,14 @@ impl Discovery {
     }
 
     /// Returns the resource of a target's kind if it is cached.
-    pub(super) fn cached(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
+    pub fn cached(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
         let api_version = api_version_of(target);
         let kinds = self.cached_kinds(&Versions::One(api_version.clone()))?;
         find(&kinds, &api_version, target).ok()
     }
 
     /// Returns the resource of a target's kind in any version, if its whole group is cached.
-    pub(super) fn cached_in_group(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
+    pub fn cached_in_group(&self, target: &TargetRef) -> Option<Arc<ScaleResource>> {
         let api_version = api_version_of(target);
         let (group, _) = api_version.split_once('/')?;
         let kinds = self.cached_kinds(&Versions::All(group.into()))?;
@@ -248,6 +248,20 @@ impl Discovery {
             reason,
         })
     }
+}
+
+/// Returns the URL path of the target's scale subresource.
+pub fn scale_path(resource: &ScaleResource, target: &TargetRef) -> String {
+    let prefix = if resource.group.is_empty() {
+        "/api"
+    } else {
+        "/apis"
+    };
+    let (version, plural) = (resource.api_version(), &resource.plural);
+    format!(
+        "{prefix}/{version}/namespaces/{}/{plural}/{}/scale",
+        target.namespace, target.name
+    )
 }
 
 /// Returns `group/version`, or `version` for the core group.

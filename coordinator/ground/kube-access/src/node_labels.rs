@@ -9,8 +9,7 @@ use neap_cluster::Labels;
 use neap_units::NodeName;
 use tokio::sync::watch;
 
-use crate::ObjectWatcher;
-use crate::source::WatchHandler;
+use crate::{ObjectWatcher, WatchHandler};
 
 /// The labels of all nodes.
 pub type NodeLabels = BTreeMap<NodeName, Labels>;

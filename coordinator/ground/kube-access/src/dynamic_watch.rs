@@ -9,8 +9,9 @@ use kube::api::{ApiResource, DynamicObject};
 use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
-use crate::ObjectWatcher;
-use crate::source::{Watch, WatchError, WatchHandler, dynamic_api, includes, is_unwatchable};
+use crate::{
+    ObjectWatcher, Watch, WatchError, WatchHandler, dynamic_api, includes, is_unwatchable,
+};
 
 /// What to watch.
 #[derive(Debug, Clone)]

@@ -34,7 +34,7 @@ use tokio_util::sync::CancellationToken;
 use crate::object_page::{ObjectPage, UndecodableObject, decode};
 
 /// Handles the objects of one watch.
-pub(crate) trait WatchHandler {
+pub trait WatchHandler {
     /// The object as it is deserialised.
     type Object;
     /// Identifies an object in a list.
@@ -70,7 +70,7 @@ pub(crate) trait WatchHandler {
 
 /// Why a list or a watch failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WatchError {
+pub enum WatchError {
     /// The API server is unreachable, or refused the request.
     #[error("{0}")]
     Request(kube::Error),
@@ -98,22 +98,22 @@ const MAX_UNDECODABLE: usize = 1_000;
 const LIST_END: &str = "k8s.io/initial-events-end";
 
 /// What to watch.
-pub(crate) struct Watch<K> {
+pub struct Watch<K> {
     /// The API, for one namespace or for all.
-    pub(crate) api: Api<K>,
+    pub api: Api<K>,
     /// Restricts the watch to objects with this `metadata.name`.
-    pub(crate) object_name: Option<&'static str>,
+    pub object_name: Option<&'static str>,
     /// Records when the objects are current.
-    pub(crate) age: WatchAge,
+    pub age: WatchAge,
     /// At this age, the objects are listed again.
-    pub(crate) max_age: Duration,
+    pub max_age: Duration,
     /// Whether Neap works without these objects if the API server refuses to list them. They have no age then.
-    pub(crate) is_optional: bool,
+    pub is_optional: bool,
 }
 
 impl<K> Watch<K> {
     /// An optional watch of all objects of `api`.
-    pub(crate) fn new(api: Api<K>, age: WatchAge) -> Self {
+    pub fn new(api: Api<K>, age: WatchAge) -> Self {
         Self {
             api,
             object_name: None,
@@ -174,7 +174,7 @@ struct Watcher<'a, K, H> {
 }
 
 /// Runs a watch until `shutdown` is cancelled.
-pub(crate) async fn run_watch<K, H>(
+pub async fn run_watch<K, H>(
     watch: Watch<K>,
     handler: &mut H,
     clock: &dyn Clock,
@@ -590,12 +590,12 @@ fn needs_list(error: &WatchError) -> bool {
 }
 
 /// Returns whether the API server does not allow this list or watch.
-pub(super) fn is_forbidden(error: &WatchError) -> bool {
+pub fn is_forbidden(error: &WatchError) -> bool {
     matches!(status_code(error), Some(401 | 403))
 }
 
 /// Returns whether the API server does not serve the resource, or does not support watching it.
-pub(crate) fn is_unwatchable(error: &WatchError) -> bool {
+pub fn is_unwatchable(error: &WatchError) -> bool {
     matches!(status_code(error), Some(404 | 405))
 }
 

@@ -17,7 +17,7 @@ pub enum Scope {
 }
 
 /// The API of each watch of a kind, with the watched namespace. `None` means all namespaces.
-pub(crate) type NamespacedApis<K> = Vec<(Option<Arc<str>>, Api<K>)>;
+pub type NamespacedApis<K> = Vec<(Option<Arc<str>>, Api<K>)>;
 
 impl Scope {
     /// Creates a scope of these namespaces, or of the whole cluster if the list is empty.
@@ -32,7 +32,7 @@ impl Scope {
     }
 
     /// Returns a scope that also has `namespace`.
-    pub(crate) fn with(&self, namespace: &str) -> Self {
+    pub fn with(&self, namespace: &str) -> Self {
         let Self::Namespaces(list) = self else {
             return Self::Cluster;
         };
@@ -49,7 +49,7 @@ impl Scope {
     }
 
     /// Returns the namespace and the API of each watch of a kind.
-    pub(crate) fn apis<K>(&self, client: &Client) -> NamespacedApis<K>
+    pub fn apis<K>(&self, client: &Client) -> NamespacedApis<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
     {
@@ -62,11 +62,7 @@ impl Scope {
 }
 
 /// Returns the API of `resource` in one namespace, or in all.
-pub(crate) fn dynamic_api<K>(
-    client: &Client,
-    namespace: Option<&str>,
-    resource: &ApiResource,
-) -> Api<K>
+pub fn dynamic_api<K>(client: &Client, namespace: Option<&str>, resource: &ApiResource) -> Api<K>
 where
     K: Resource<Scope = DynamicResourceScope, DynamicType = ApiResource>,
 {
@@ -77,7 +73,7 @@ where
 }
 
 /// Returns whether a watch of `watched` includes objects in `namespace`.
-pub(crate) fn includes(watched: Option<&str>, namespace: &str) -> bool {
+pub fn includes(watched: Option<&str>, namespace: &str) -> bool {
     watched.is_none_or(|watched| watched == namespace)
 }
 

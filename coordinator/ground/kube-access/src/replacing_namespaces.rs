@@ -8,8 +8,7 @@ use kube::api::PartialObjectMeta;
 use kube::{Api, ResourceExt};
 use neap_cluster::ClusterCache;
 
-use crate::ObjectWatcher;
-use crate::source::WatchHandler;
+use crate::{ObjectWatcher, WatchHandler};
 
 impl ObjectWatcher {
     /// Keeps [`ClusterCache::replaces_before_eviction`] current.

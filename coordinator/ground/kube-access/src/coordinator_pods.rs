@@ -1,4 +1,4 @@
-//! Selects the coordinators' pods.
+//! Selects the coordinators' pods, and names their Lease.
 
 use kube::api::ListParams;
 
@@ -7,6 +7,9 @@ const MAX_PODS: u32 = 100;
 
 /// The label that the Helm chart gives them, and its value.
 pub const COORDINATOR_LABEL: (&str, &str) = ("app.kubernetes.io/name", "neap-coordinator");
+
+/// Name of the Lease in which the coordinators publish who leads.
+pub const COORDINATOR_LEASE: &str = "neap-coordinator";
 
 /// Returns list parameters that select all coordinator pods of a namespace.
 pub fn coordinator_pods() -> ListParams {

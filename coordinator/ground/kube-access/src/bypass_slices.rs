@@ -10,8 +10,7 @@ use kube::ResourceExt;
 use neap_units::{NodeName, ObjectKey, PodUid};
 use tokio::sync::watch;
 
-use crate::ObjectWatcher;
-use crate::source::{WatchHandler, includes};
+use crate::{ObjectWatcher, WatchHandler, includes};
 
 /// Where an EndpointSlice leads.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -16,11 +16,12 @@ use kube::{Client, Resource, ResourceExt};
 use neap_api::keys::RESPONSE_BODY;
 use neap_api::validate::{NamespaceDefaults, is_object_name};
 use neap_cluster::{ConfigData, ConfigKind, ConfigReader, ReadError};
-use neap_control::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout};
+
+use crate::{DEFAULT_RETRY_AFTER, retry_after, status_message};
 
 /// Timeout of one request.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,14 +13,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Api, Client, ResourceExt};
 use neap_api::annotations::{FIRST_MEMBER, RECOVER, RECOVER_CLAIM};
-use neap_control::{NewEvent, Regarding};
 use neap_units::clock::Clock;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::client::patch_params;
-use crate::coordinator_pods;
-use crate::leader_labeler::LEASE;
+use crate::{COORDINATOR_LEASE, NewEvent, Regarding, coordinator_pods, patch_params};
 
 /// Annotation of the StatefulSet that names the replica to recover from after a majority was lost.
 pub const RECOVER_ANNOTATION: &str = RECOVER.key;
@@ -301,7 +298,9 @@ impl StatefulSetClient {
 
     /// Returns an empty spec if there is no Lease.
     async fn read_lease(&self) -> Result<LeaseSpec, StatefulSetError> {
-        let lease = self.with_timeout(self.leases.get_opt(LEASE)).await?;
+        let lease = self
+            .with_timeout(self.leases.get_opt(COORDINATOR_LEASE))
+            .await?;
         Ok(lease.and_then(|lease| lease.spec).unwrap_or_default())
     }
 
@@ -312,7 +311,7 @@ impl StatefulSetClient {
     pub async fn release_lease(&self) -> Result<(), StatefulSetError> {
         let patch = Patch::Merge(json!({"spec": {"holderIdentity": null}}));
         let params = patch_params();
-        let patched = self.leases.patch(LEASE, &params, &patch);
+        let patched = self.leases.patch(COORDINATOR_LEASE, &params, &patch);
         self.with_timeout(patched).await.map(|_| ())
     }
 

@@ -8,8 +8,7 @@ use kube::Api;
 use neap_api::http::NamespacePorts;
 use neap_cluster::ClusterCache;
 
-use crate::ObjectWatcher;
-use crate::source::WatchHandler;
+use crate::{ObjectWatcher, WatchHandler};
 
 impl ObjectWatcher {
     /// Keeps the ports in the cache current. `namespace` is that of Neap.
