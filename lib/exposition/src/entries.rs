@@ -67,7 +67,7 @@ fn declared_type(comment: &[u8]) -> Option<Entry> {
     }
     let (written, kind) = rest.rsplit_once([' ', '\t'])?;
     let mut name = String::new();
-    if unquote(written.trim(), &mut name).is_none() {
+    if unquote::<b'"'>(written.trim(), &mut name).is_none() {
         written.trim().clone_into(&mut name);
     }
     let kind = kind.to_owned();

@@ -54,17 +54,30 @@ pub(crate) fn name_length(text: &[u8]) -> usize {
 
 /// A parsed sample. The next one reuses its memory.
 #[derive(Debug, Default)]
-pub(crate) struct ParsedSample {
+pub struct ParsedSample {
     /// The names and values without their escapes, one after the other.
     text: String,
     name: Range<usize>,
-    /// Names and values in `text`, sorted by name. No value is empty.
+    /// Names and values in `text`. After [`Self::parse`], they are sorted by name, and no value is empty.
     labels: Vec<(Range<usize>, Range<usize>)>,
-    pub(crate) value: f64,
+    allows_single_quotes: bool,
+    /// The value, which may be NaN or infinite.
+    pub value: f64,
 }
 
 impl ParsedSample {
-    pub(crate) fn name(&self) -> &str {
+    /// Parses `name{label="value"}`. As in PromQL, the name may be absent, and values may have single quotes.
+    pub fn of_selector(text: &str) -> Option<Self> {
+        let mut selector = Self {
+            allows_single_quotes: true,
+            ..Self::default()
+        };
+        let rest = selector.parse_series(text).ok()?;
+        rest.is_empty().then_some(selector)
+    }
+
+    /// Returns the name of the metric. After a fault, that is as much of it as was read.
+    pub fn name(&self) -> &str {
         &self.text[self.name.clone()]
     }
 
@@ -73,8 +86,8 @@ impl ParsedSample {
         self.text.capacity() + self.labels.capacity() * 2 * size_of::<Range<usize>>()
     }
 
-    /// Returns the labels in the order of their names.
-    pub(crate) fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
+    /// Returns the names and values of the labels.
+    pub fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         self.labels
             .iter()
             .map(|(name, value)| (&self.text[name.clone()], &self.text[value.clone()]))
@@ -94,21 +107,34 @@ impl ParsedSample {
 
     /// Parses the [`content`] of a line that is not a comment.
     pub(crate) fn parse(&mut self, line: &[u8]) -> Result<(), Fault> {
-        let line = str::from_utf8(line).map_err(|_| Fault::Encoding)?;
-        self.text.clear();
-        self.labels.clear();
-        let (name, after_name) = line.split_at(name_length(line.as_bytes()));
-        self.name = self.push(name);
-        let rest = match skip_blanks(after_name).strip_prefix('{') {
-            Some(labels) => self.parse_labels(labels)?,
-            None if after_name.is_empty() || after_name.starts_with(BLANKS) => after_name,
-            None => return Err(Fault::Name),
-        };
+        self.parse_as_written(str::from_utf8(line).map_err(|_| Fault::Encoding)?)?;
+        self.tidy_labels()
+    }
+
+    /// Parses a trimmed line that is not a comment. Its labels keep their names and their order, and may be empty.
+    ///
+    /// # Errors
+    /// Returns what is wrong with the line.
+    pub fn parse_as_written(&mut self, line: &str) -> Result<(), Fault> {
+        let rest = self.parse_series(line)?;
         if self.name.is_empty() {
             return Err(Fault::Name);
         }
         self.value = parse_value(rest)?;
-        self.tidy_labels()
+        Ok(())
+    }
+
+    /// Parses the name and the labels, and returns the rest.
+    fn parse_series<'a>(&mut self, line: &'a str) -> Result<&'a str, Fault> {
+        self.text.clear();
+        self.labels.clear();
+        let (name, after_name) = line.split_at(name_length(line.as_bytes()));
+        self.name = self.push(name);
+        match skip_blanks(after_name).strip_prefix('{') {
+            Some(labels) => self.parse_labels(labels),
+            None if after_name.is_empty() || after_name.starts_with(BLANKS) => Ok(after_name),
+            None => Err(Fault::Name),
+        }
     }
 
     /// Parses what follows `{`, and returns what follows `}`.
@@ -167,7 +193,12 @@ impl ParsedSample {
 
     fn push_quoted<'a>(&mut self, text: &'a str) -> Result<(Range<usize>, &'a str), Fault> {
         let start = self.text.len();
-        let rest = unquote(text, &mut self.text).ok_or(Fault::Labels)?;
+        let rest = if self.allows_single_quotes && text.starts_with('\'') {
+            unquote::<b'\''>(text, &mut self.text)
+        } else {
+            unquote::<b'"'>(text, &mut self.text)
+        };
+        let rest = rest.ok_or(Fault::Labels)?;
         Ok((start..self.text.len(), rest))
     }
 
@@ -208,16 +239,20 @@ fn skip_blanks(text: &str) -> &str {
 }
 
 /// Appends the quoted text at the start of `text` without its escapes, and returns the rest.
-pub(crate) fn unquote<'a>(text: &'a str, unquoted: &mut String) -> Option<&'a str> {
-    let mut rest = text.strip_prefix('"')?;
+pub(crate) fn unquote<'a, const QUOTE: u8>(
+    text: &'a str,
+    unquoted: &mut String,
+) -> Option<&'a str> {
+    let mut rest = text.strip_prefix(char::from(QUOTE))?;
     loop {
-        let end = rest.bytes().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        let end = rest
+            .bytes()
+            .position(|byte| byte == QUOTE || byte == b'\\')?;
         unquoted.push_str(&rest[..end]);
         let (sign, length) = match rest.as_bytes()[end..] {
-            [b'"', ..] => return Some(&rest[end + 1..]),
+            [first, ..] if first == QUOTE => return Some(&rest[end + 1..]),
             [_, b'n', ..] => ('\n', 2),
-            [_, b'"', ..] => ('"', 2),
-            [_, b'\\', ..] => ('\\', 2),
+            [_, byte, ..] if byte == QUOTE || byte == b'\\' => (char::from(byte), 2),
             // Prometheus keeps an unknown escape as it is.
             _ => ('\\', 1),
         };

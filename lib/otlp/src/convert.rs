@@ -1,5 +1,7 @@
 //! Converts the OpenMetrics text of prometheus-client.
 
+use neap_exposition::ParsedSample;
+
 use crate::messages::{
     CUMULATIVE, Gauge, Histogram, HistogramDataPoint, KeyValue, Metric, NumberDataPoint, Sum,
 };
@@ -15,8 +17,8 @@ pub(crate) struct Times {
 const MAX_POINTS: usize = 2_000;
 
 /// One line with a value.
-struct Sample<'a> {
-    name: &'a str,
+struct Sample {
+    is_sum: bool,
     attributes: Vec<KeyValue>,
     /// The label `le` of a bucket.
     bound: Option<f64>,
@@ -34,9 +36,8 @@ fn convert_family(family: &str, times: Times) -> Option<Vec<Metric>> {
     let mut lines = family.lines();
     let (name, help) = lines.next()?.split_once(' ')?;
     let kind = lines.next()?.rsplit(' ').next()?;
-    let samples = lines
-        .filter(|line| !line.starts_with('#'))
-        .filter_map(parse_sample);
+    let mut parsed = ParsedSample::default();
+    let samples = lines.filter_map(|line| parse_sample(line, &mut parsed));
     let empty = || Metric {
         name: otel_name(name),
         description: help.into(),
@@ -87,13 +88,13 @@ fn convert_family(family: &str, times: Times) -> Option<Vec<Metric>> {
 }
 
 /// Each series begins with its sum. Its buckets include the lower ones, which those of OpenTelemetry do not.
-fn histogram_points<'a>(
-    samples: impl Iterator<Item = Sample<'a>>,
+fn histogram_points(
+    samples: impl Iterator<Item = Sample>,
     times: Times,
 ) -> Vec<HistogramDataPoint> {
     let mut points = Vec::new();
     for sample in samples {
-        if sample.name.ends_with("_sum") {
+        if sample.is_sum {
             points.push(HistogramDataPoint {
                 start_time_unix_nano: times.start,
                 time_unix_nano: times.now,
@@ -112,38 +113,22 @@ fn histogram_points<'a>(
     points
 }
 
-fn parse_sample(line: &str) -> Option<Sample<'_>> {
-    let (series, value) = line.rsplit_once(' ')?;
-    let (name, mut labels) = series.split_once('{').unwrap_or((series, ""));
+/// Returns `None` for a comment.
+fn parse_sample(line: &str, parsed: &mut ParsedSample) -> Option<Sample> {
+    parsed.parse_as_written(line).ok()?;
     let mut sample = Sample {
-        name,
+        is_sum: parsed.name().ends_with("_sum"),
         attributes: Vec::new(),
         bound: None,
-        value: value.parse().ok()?,
+        value: parsed.value,
     };
-    while let Some((key, rest)) = labels.split_once("=\"") {
-        let (value, rest) = unquote(rest)?;
-        match key.trim_start_matches(',') {
+    for (key, value) in parsed.labels() {
+        match key {
             "le" => sample.bound = value.parse().ok(),
-            key => sample.attributes.push(KeyValue::new(key, &value)),
+            key => sample.attributes.push(KeyValue::new(key, value)),
         }
-        labels = rest;
     }
     Some(sample)
-}
-
-/// Returns the text up to the closing quote, and what follows it.
-fn unquote(text: &str) -> Option<(String, &str)> {
-    let (mut value, mut characters) = (String::new(), text.chars());
-    loop {
-        value.push(match characters.next()? {
-            '"' => return Some((value, characters.as_str())),
-            '\\' => characters
-                .next()
-                .map(|escaped| if escaped == 'n' { '\n' } else { escaped })?,
-            character => character,
-        });
-    }
 }
 
 /// Returns the name that KEDA has for the metric in OpenTelemetry. Other metrics keep theirs.
@@ -166,7 +151,7 @@ mod tests {
     fn gauges_counters_and_histograms_are_converted() {
         let text = r#"# HELP keda_trigger_registered_total Triggers.
 # TYPE keda_trigger_registered_total gauge
-keda_trigger_registered_total{type="a \"b\"",x=""} 2
+keda_trigger_registered_total{type="a \"b\"",x="",namespace="c"} 2
 # HELP neap_unused Nothing.
 # TYPE neap_unused counter
 # HELP neap_polls Polls.
@@ -183,7 +168,11 @@ neap_poll_seconds_bucket{le="+Inf"} 5
         let converted: Vec<_> = metrics(text, Times::default()).collect();
         let [gauge, counter, histogram] = converted.try_into().unwrap();
         assert_eq!(gauge.name, "keda.trigger.registered.count");
-        let labels = [KeyValue::new("type", "a \"b\""), KeyValue::new("x", "")];
+        let labels = [
+            KeyValue::new("type", "a \"b\""),
+            KeyValue::new("x", ""),
+            KeyValue::new("namespace", "c"),
+        ];
         assert_eq!(gauge.gauge.unwrap().data_points[0].attributes, labels);
         assert_eq!(counter.sum.unwrap().data_points[0].as_double, Some(0.0));
         let point = &histogram.histogram.unwrap().data_points[0];

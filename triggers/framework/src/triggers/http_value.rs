@@ -1,8 +1,7 @@
 //! Extraction of one number from a response in JSON, YAML, XML or the Prometheus text format.
 
-use std::collections::BTreeMap;
-
 use neap_connect::json::{MAX_VALUES, parse_json};
+use neap_exposition::{NAME_LABEL, ParsedSample};
 use neap_units::Quantity;
 use serde_json::Value;
 
@@ -192,80 +191,30 @@ fn prometheus(text: &str, location: &str) -> Result<f64, String> {
             "valueLocation {location:?} must be the name of a sample, or name{{label=\"value\"}}"
         )
     };
-    let (name, mut wanted) = parse_sample(location.trim())
-        .filter(|(_, _, rest)| rest.is_empty())
-        .map(|(name, labels, _)| (name, labels))
-        .ok_or_else(invalid)?;
-    let name = wanted.remove("__name__").unwrap_or_else(|| name.to_owned());
+    let selector = ParsedSample::of_selector(location.trim()).ok_or_else(invalid)?;
+    let (names, wanted): (Vec<_>, Vec<_>) = selector
+        .labels()
+        .partition(|(label, _)| *label == NAME_LABEL);
+    let name = names.last().map_or(selector.name(), |(_, name)| name);
     if name.is_empty() {
         return Err(invalid());
     }
-    for line in text
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.starts_with('#') && !line.is_empty())
-    {
-        let (line_name, labels, rest) = parse_sample(line)
-            .ok_or_else(|| "it is not in the Prometheus text format".to_owned())?;
-        if line_name == name
-            && wanted
-                .iter()
-                .all(|(label, value)| labels.get(label) == Some(value))
+    let mut sample = ParsedSample::default();
+    for line in text.lines() {
+        let parsed = sample.parse_as_written(line.trim());
+        // A comment has no name. A fault in another metric does not hide this one.
+        if sample.name() != name {
+            continue;
+        }
+        parsed.map_err(|fault| format!("a line of {name:?} {fault}"))?;
+        if wanted
+            .iter()
+            .all(|label| sample.labels().any(|own| own == *label))
         {
-            let value = rest.split_whitespace().next().unwrap_or_default();
-            return value
-                .parse()
-                .map_err(|_| format!("the value of {location:?} is not a number"));
+            return Ok(sample.value);
         }
     }
     Err(format!("it has no sample {location:?}"))
-}
-
-/// Name, labels and the rest of the text.
-type Sample<'a> = (&'a str, BTreeMap<&'a str, String>, &'a str);
-
-/// Parses `name{label="value",..}`, which the value of the sample may follow.
-fn parse_sample(text: &str) -> Option<Sample<'_>> {
-    let end = text
-        .find(|c: char| c == '{' || c.is_whitespace())
-        .unwrap_or(text.len());
-    let (name, rest) = text.split_at(end);
-    let Some(mut rest) = rest.trim_start().strip_prefix('{') else {
-        return Some((name, BTreeMap::new(), rest.trim_start()));
-    };
-    let mut labels = BTreeMap::new();
-    loop {
-        rest = rest.trim_start().trim_start_matches(',').trim_start();
-        if let Some(rest) = rest.strip_prefix('}') {
-            return Some((name, labels, rest.trim_start()));
-        }
-        let (label, after) = rest.split_once('=')?;
-        let (value, after) = parse_quoted(after.trim_start())?;
-        labels.insert(label.trim(), value);
-        rest = after;
-    }
-}
-
-/// Parses text in single or double quotes with the escapes `\\`, `\"` and `\n`. Returns it and the rest of the text.
-fn parse_quoted(text: &str) -> Option<(String, &str)> {
-    let quote = text
-        .chars()
-        .next()
-        .filter(|first| matches!(first, '"' | '\''))?;
-    let text = &text[1..];
-    let mut value = String::new();
-    let mut characters = text.char_indices();
-    while let Some((position, character)) = characters.next() {
-        match character {
-            _ if character == quote => return Some((value, &text[position + 1..])),
-            '\\' => value.push(match characters.next()?.1 {
-                'n' => '\n',
-                other => other,
-            }),
-            character => value.push(character),
-        }
-    }
-    None
 }
 
 #[cfg(test)]
@@ -390,10 +339,13 @@ mod tests {
     #[test]
     fn a_name_and_labels_locate_a_prometheus_sample() {
         let body = b"# HELP backlog Waiting.\n# TYPE backlog gauge\nbacklog{queue=\"a\",kind=\"x, \\\"y\\\" }\"} 7 1700000000000\r\n\
-                     backlog{queue=\"b\"} 1.5e1\nup 1\nbare NaN\n";
+                     backlog{queue=\"b\"} 1.5e1\nup 1\nbare NaN\nnot.valid 1\n\
+                     jobs{pod=\"it's\",le=\"1\",x=\"\"} 3\n{\"a.b\"} 4\nbad many\nbad 1\n";
         for (location, value) in [
             ("up", 1.0),
             ("backlog", 7.0),
+            (r#"jobs{x="", pod='it\'s', le="1"}"#, 3.0),
+            (r#"{"a.b"}"#, 4.0),
             ("{__name__='backlog', queue='b'}", 15.0),
             ("backlog{queue=\"b\"}", 15.0),
             ("backlog{kind=\"x, \\\"y\\\" }\", queue=\"a\"}", 7.0),
@@ -407,6 +359,7 @@ mod tests {
         assert!(value_at(Format::Prometheus, body, "bare").is_ok_and(f64::is_nan));
         for location in [
             "down",
+            "bad",
             "backlog{queue=\"c\"}",
             "backlog{queue=~\"a.*\"}",
             "backlog{queue=\"b\"",
