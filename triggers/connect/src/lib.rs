@@ -56,7 +56,7 @@ pub use failover::first_available;
 pub use failure::connection_error;
 pub use field_error::FieldError;
 pub use host_rule::{HostRule, SharedHosts};
-pub use http::{Authorizer, Http, Response, header_name, secret_header};
+pub use http::{Authorizer, Http, NoProxy, Response, header_name, secret_header};
 pub use lookups::{NamespaceId, set_own_names};
 pub use metrics::NetworkMetrics;
 pub use network::{Network, NetworkConfig};

@@ -12,5 +12,6 @@ mod retries;
 pub use authorizer::{Authorizer, header_name, secret_header};
 pub(crate) use clients::HttpClient;
 pub(crate) use pauses::Pauses;
+pub use proxies::NoProxy;
 pub use requests::Http;
 pub use response::Response;

@@ -13,8 +13,11 @@ use crate::lookups::own_addresses;
 pub(super) struct Proxies {
     http: Option<Url>,
     https: Option<Url>,
-    exceptions: Vec<Exception>,
+    no_proxy: NoProxy,
 }
+
+/// The servers that are reached directly: those on loopback, and those that `NO_PROXY` lists.
+pub struct NoProxy(Vec<Exception>);
 
 /// An entry of `NO_PROXY`.
 struct Exception {
@@ -41,11 +44,10 @@ impl Proxies {
         };
         let http = variable("HTTP_PROXY").map(parse_proxy).transpose()?;
         let https = variable("HTTPS_PROXY").map(parse_proxy).transpose()?;
-        let entries = variable("NO_PROXY").unwrap_or_default().split(',');
         Ok((http.is_some() || https.is_some()).then(|| Self {
             http,
             https,
-            exceptions: entries.filter_map(Exception::parse).collect(),
+            no_proxy: NoProxy::parse(variable("NO_PROXY").unwrap_or_default()),
         }))
     }
 
@@ -55,16 +57,28 @@ impl Proxies {
             "https" => self.https.as_ref()?,
             _ => self.http.as_ref()?,
         };
-        let host = url.host_str()?;
-        let address = parse_address(host);
-        let is_direct = host == "localhost"
-            || own_addresses(host).is_some()
-            || address.is_some_and(|address| address.is_loopback())
-            || self.exceptions.iter().any(|Exception { hosts, port }| {
-                (port.is_none() || *port == url.port_or_known_default())
-                    && hosts.contain(host, address)
-            });
+        let (host, port) = (url.host_str()?, url.port_or_known_default());
+        let is_direct = own_addresses(host).is_some() || self.no_proxy.contains(host, port);
         (!is_direct).then_some(proxy)
+    }
+}
+
+impl NoProxy {
+    /// Parses the value of `NO_PROXY`.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        Self(text.split(',').filter_map(Exception::parse).collect())
+    }
+
+    /// Returns whether a server is reached directly. `host` must be in lower case.
+    #[must_use]
+    pub fn contains(&self, host: &str, port: Option<u16>) -> bool {
+        let address = parse_address(host);
+        host == "localhost"
+            || address.is_some_and(|address| address.is_loopback())
+            || self.0.iter().any(|entry| {
+                (entry.port.is_none() || entry.port == port) && entry.hosts.contain(host, address)
+            })
     }
 }
 
