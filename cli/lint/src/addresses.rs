@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::ServiceSpec;
 use neap_api::ScaleTrigger;
 use neap_manifest::Document;
+use neap_units::ServiceHost;
 
 use crate::finding::Severity::{Hint, Warning};
 use crate::finding::{Findings, has_placeholder};
@@ -78,10 +79,10 @@ impl<'a> Address<'a> {
                 Some((host, port)) => (host, Some(port.parse().ok()?)),
                 None => (address.trim(), default_port),
             };
-            let (name, namespace) = match host.split('.').collect::<Vec<_>>()[..] {
-                [name] => (name, None),
-                [name, namespace] | [name, namespace, "svc", ..] => (name, Some(namespace)),
-                _ => return None,
+            let (name, namespace) = match ServiceHost::parse(host) {
+                Some(service) => (service.name, Some(service.namespace)),
+                None if host.contains('.') => return None,
+                None => (host, None),
             };
             Some(Self {
                 name,

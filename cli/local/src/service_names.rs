@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use neap_units::ObjectKey;
+use neap_units::{ObjectKey, ServiceHost};
 use parking_lot::Mutex;
 
 use crate::store::LocalStore;
@@ -49,12 +49,9 @@ impl ServiceNames {
 /// Parses the DNS name of a Service. The namespace is required, as it is for triggers in a cluster.
 fn service_named(host: &str) -> Option<ObjectKey> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
-    match host.split('.').collect::<Vec<_>>()[..] {
-        [name, namespace]
-        | [name, namespace, "svc"]
-        | [name, namespace, "svc", "cluster", "local"] => Some(ObjectKey::new(namespace, name)),
-        _ => None,
-    }
+    let service = ServiceHost::parse(&host)?;
+    matches!(service.domain, None | Some("cluster.local"))
+        .then(|| ObjectKey::new(service.namespace, service.name))
 }
 
 #[cfg(test)]

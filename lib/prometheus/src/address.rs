@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use neap_api::validate::is_object_name;
+use neap_units::ServiceHost;
 use reqwest::Url;
 use reqwest::header::HeaderMap;
 
@@ -99,16 +100,12 @@ impl ServiceAddress {
 
     /// Returns the Service that `url` would mean inside a cluster, such as `http://prometheus.monitoring.svc:9090`.
     pub fn of_url(url: &Url) -> Option<Self> {
-        let labels: Vec<&str> = url
-            .domain()
-            .filter(|_| url.scheme() == "http")?
-            .split('.')
-            .collect();
-        let ([name, namespace] | [name, namespace, "svc", ..]) = labels[..] else {
-            return None;
-        };
+        let host = url.domain().filter(|_| url.scheme() == "http")?;
+        let service = ServiceHost::parse(host)?;
         Self::parse(&format!(
-            "{namespace}/{name}:{}{}",
+            "{}/{}:{}{}",
+            service.namespace,
+            service.name,
             url.port_or_known_default()?,
             url.path()
         ))

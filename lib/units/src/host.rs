@@ -1,4 +1,4 @@
-//! Names of hosts in HTTP requests and routes.
+//! Names of hosts in HTTP requests, routes and addresses.
 
 use std::borrow::Cow;
 
@@ -26,6 +26,30 @@ fn strip_port(host: &str) -> &str {
     }
 }
 
+/// The DNS name of a Service: `NAME.NAMESPACE`, `NAME.NAMESPACE.svc` or `NAME.NAMESPACE.svc.DOMAIN`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ServiceHost<'a> {
+    /// The name of the Service.
+    pub name: &'a str,
+    /// Its namespace.
+    pub namespace: &'a str,
+    /// The domain of the cluster, if it is written.
+    pub domain: Option<&'a str>,
+}
+
+impl<'a> ServiceHost<'a> {
+    /// Returns `None` for other forms. One of them is `NAME.NAMESPACE.`, which is absolute and so outside the cluster.
+    pub fn parse(host: &'a str) -> Option<Self> {
+        let mut labels = host.splitn(4, '.');
+        let (name, namespace) = (labels.next()?, labels.next()?);
+        matches!(labels.next(), None | Some("svc")).then(|| Self {
+            name,
+            namespace,
+            domain: labels.next(),
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -43,6 +67,21 @@ mod tests {
             (":80", ""),
         ] {
             assert_eq!(host_name(host), name, "{host}");
+        }
+    }
+
+    #[test]
+    fn only_svc_may_follow_the_namespace_of_a_service() {
+        for (host, expected) in [
+            ("a.b", Some(("a", "b", None))),
+            ("a.b.svc", Some(("a", "b", None))),
+            ("a.b.svc.c.d", Some(("a", "b", Some("c.d")))),
+            ("a", None),
+            ("a.b.", None),
+            ("a.example.com", None),
+        ] {
+            let parts = ServiceHost::parse(host).map(|one| (one.name, one.namespace, one.domain));
+            assert_eq!(parts, expected, "{host}");
         }
     }
 }

@@ -8,7 +8,7 @@ use neap_api::http::{
     BYPASS_SERVICE_SUFFIX, HttpScaledObject, InterceptorRoute, NamespacePorts,
     ROUTE_SERVICE_SUFFIX, RequestMetric, Route, RouteAnnotations, RouteId, RouteKind, RouteService,
 };
-use neap_units::ObjectKey;
+use neap_units::{ObjectKey, ServiceHost};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::{Notify, watch};
@@ -252,18 +252,12 @@ impl ClusterCache {
             })?;
             service
         } else {
-            let labels: Vec<&str> = host.split('.').collect();
-            let name = match labels[..] {
-                [name] => name,
-                [name, within]
-                | [name, within, "svc", ..]
-                | [_, name, within]
-                | [_, name, within, "svc", ..]
-                    if within == namespace =>
-                {
-                    name
+            let name = match host.split_once('.') {
+                None => host,
+                Some((_pod, after_pod)) => {
+                    let mut named = [host, after_pod].into_iter().filter_map(ServiceHost::parse);
+                    named.find(|service| service.namespace == namespace)?.name
                 }
-                _ => return None,
             };
             services.get(&ObjectKey::new(namespace, name))?
         };
