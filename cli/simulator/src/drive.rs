@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use neap_answers::goals::{self, GoalState};
 use neap_answers::wording::Account;
-use neap_decision::{Circumstances, ReplicaSchedule, decide};
+use neap_decision::{Circumstances, MIN_DEADLINE_WAIT, ReplicaSchedule, decide, write_interval};
 use neap_engine::{
     DecisionState, GoalVerdict, LatencyEstimate, LatencyExplanation, LatencyMeter, MetricSpec,
     Observation, Pod, ScalingSpec, ValueTarget,
@@ -22,12 +22,6 @@ use crate::pace::{Pace, SYNC_PERIOD};
 use crate::queue::{RunningQueue, Service};
 use crate::reference_hpa::ReferenceHpa;
 
-/// Minimum time between two writes to a target.
-const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// The same before a write that adds pods for held requests.
-const HELD_WRITE_INTERVAL: Duration = Duration::from_millis(100);
-/// The coordinator waits at least so long for a deadline.
-const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
 /// Whoever shows the progress reads a clock, which is too slow for each event.
 const EVENTS_PER_PROGRESS: u64 = 1024;
 
@@ -450,7 +444,7 @@ impl<'a> Simulator<'a> {
             self.needed = Some(need::at_least_busy(needed, &self.world));
         }
         if let Some(mut to) = evaluation.write {
-            let allowed_at = self.last_write + self.write_interval(to > replicas);
+            let allowed_at = self.last_write + self.write_interval(to <= replicas);
             if now < allowed_at {
                 self.deadline = self.deadline.min(allowed_at);
                 self.state = evaluation.state_without_write().clone();
@@ -463,16 +457,15 @@ impl<'a> Simulator<'a> {
             self.scale(to, now, Some(why));
             self.last_write = now;
             // The changed target is evaluated again.
-            self.deadline = self.deadline.min(now + self.write_interval(true));
+            self.deadline = self.deadline.min(now + self.write_interval(false));
         }
         self.state = evaluation.state;
     }
 
-    fn write_interval(&self, adds_pods: bool) -> Duration {
+    fn write_interval(&self, scales_down: bool) -> Duration {
         let has_held_requests = self.readers.iter().any(|reader| reader.has_held_requests);
         match self.scenario.pace {
-            Pace::Events(_) if adds_pods && has_held_requests => HELD_WRITE_INTERVAL,
-            Pace::Events(_) => WRITE_INTERVAL,
+            Pace::Events(_) => write_interval(has_held_requests, scales_down),
             Pace::Keda { .. } | Pace::Every(_) | Pace::Rows => Duration::ZERO,
         }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use neap_api::annotations::ALLOW_MASS_SCALE_DOWN;
 use neap_cluster::{GroupDemand, GroupOrder};
-use neap_decision::{Circumstances, Decision, decide};
+use neap_decision::{Circumstances, Decision, MIN_DEADLINE_WAIT, decide};
 use neap_engine::{
     Condition, Direction, Draft, Evaluation, HoldCause, Observation, SelectorError, Step,
 };
@@ -33,8 +33,6 @@ use crate::write::recording::{as_unwritten, record_decision, record_unwritten};
 use crate::write::scale_writes::PlannedWrite;
 use crate::write::{busy_pods, cleanup};
 
-/// Minimum time until a target is evaluated for a deadline. A time that has passed must not cause a busy loop.
-const MIN_DEADLINE_WAIT: Duration = Duration::from_millis(100);
 /// A target is evaluated again after this time if its objects may be outdated.
 const OUTDATED_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum time until a target with a schedule is evaluated again: the wall clock may be changed.

@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
+use neap_decision::write_interval;
 use neap_limits::Backoff;
 use neap_units::clock::BootTime;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Minimum time between two writes.
-const WRITE_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum time before a write that adds pods for which HTTP requests wait.
-const HELD_WRITE_INTERVAL: Duration = Duration::from_millis(100);
 /// Minimum time between two writes while another client keeps resetting the replicas.
 const CONTESTED_WRITE_INTERVAL: Duration = Duration::from_secs(15);
 /// Number of consecutive version conflicts that are retried without delay.
@@ -68,10 +65,8 @@ impl TargetThrottle {
     ) -> Option<BootTime> {
         let interval = if contested {
             CONTESTED_WRITE_INTERVAL
-        } else if self.has_held_requests && !scales_down {
-            HELD_WRITE_INTERVAL
         } else {
-            WRITE_INTERVAL
+            write_interval(self.has_held_requests, scales_down)
         };
         let next_write = self.last_write.map(|last| last + interval);
         let earlier_writes_end = self.no_scale_down_before.filter(|_| scales_down);
