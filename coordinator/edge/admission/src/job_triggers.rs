@@ -1,7 +1,6 @@
 //! The triggers that cannot start the Jobs of a ScaledJob.
 
-use neap_api::http::RouteId;
-use neap_api::validate::{Reason, Refusal};
+use neap_api::validate::{Refusal, job_metric_type, job_trigger_type, may_create_jobs};
 use neap_api::{ScaleTrigger, ScaledJob};
 
 use crate::target_values::{Target, is_rejected_by_type, missing_target};
@@ -31,8 +30,8 @@ pub(crate) fn job_warnings(job: &ScaledJob) -> Vec<String> {
 fn faults<'a>(job: &'a ScaledJob, of_target: fn(&Target<'a>) -> Option<Refusal>) -> Vec<Refusal> {
     let triggers = job.spec.triggers.iter().enumerate();
     let faults = triggers.filter_map(|(index, trigger)| {
-        wrong_type(index, trigger)
-            .or_else(|| written_metric_type(index, trigger))
+        job_trigger_type(index, trigger)
+            .or_else(|| job_metric_type(index, trigger))
             .or_else(|| of_target(&Target::without_formula(index, trigger)))
     });
     faults.collect()
@@ -44,49 +43,17 @@ fn is_admitted(job: &ScaledJob) -> bool {
 }
 
 fn works_in_part(job: &ScaledJob) -> bool {
-    let spec = &job.spec;
-    let mut built = spec.triggers.iter().filter(|one| may_be_built(one));
+    let mut triggers = job.spec.triggers.iter().enumerate();
     job.is_paused()
-        || faults(job, Target::fault).len() < spec.triggers.len()
-        || built
-            .any(|one| spec.min_replica_count > Some(0) || (spec.adds_jobs() && can_be_polled(one)))
+        || triggers.any(|(index, trigger)| {
+            let has_positive_target = Target::without_formula(index, trigger).fault().is_none();
+            may_be_valid(trigger) && may_create_jobs(&job.spec, trigger, has_positive_target)
+        })
 }
 
-/// If none of its triggers can be built, a ScaledJob does not even get its minimum.
-fn may_be_built(trigger: &ScaleTrigger) -> bool {
+fn may_be_valid(trigger: &ScaleTrigger) -> bool {
     let has_target = missing_target(trigger, false).is_none()
         || ZERO_BY_DEFAULT.contains(&trigger.type_.as_str());
     // The types cpu and memory require a metric type, which a ScaledJob forbids.
-    let uses_metric_type = trigger.metric_type().is_some() || trigger.is_cpu_or_memory();
-    has_target && !is_rejected_by_type(trigger) && !uses_metric_type && !counts_requests(trigger)
-}
-
-fn can_be_polled(trigger: &ScaleTrigger) -> bool {
-    !(trigger.is_pod_local() || trigger.type_ == "node-spool" || counts_requests(trigger))
-}
-
-fn counts_requests(trigger: &ScaleTrigger) -> bool {
-    RouteId::of_trigger(&trigger.type_, &trigger.metadata, "").is_some()
-}
-
-fn wrong_type(index: usize, trigger: &ScaleTrigger) -> Option<Refusal> {
-    (!can_be_polled(trigger)).then(|| {
-        Refusal::new(
-            Reason::Unlabelled,
-            "this trigger cannot start Jobs",
-            format!("spec.triggers[{index}].type"),
-            &trigger.type_,
-            "an event source that can be polled",
-        )
-    })
-}
-
-fn written_metric_type(index: usize, trigger: &ScaleTrigger) -> Option<Refusal> {
-    Some(Refusal::new(
-        Reason::Unlabelled,
-        "the triggers of a ScaledJob have no metric type",
-        format!("spec.triggers[{index}].metricType"),
-        trigger.metric_type()?,
-        "absent",
-    ))
+    has_target && !is_rejected_by_type(trigger) && !trigger.is_cpu_or_memory()
 }
