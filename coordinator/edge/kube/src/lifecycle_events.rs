@@ -141,12 +141,12 @@ impl Snapshot {
 mod tests {
     use neap_cluster::{KedaPresence, ObjectKind};
     use neap_control::testing::FakeLease;
+    use neap_kube_access::Watched;
     use neap_units::clock::{BootTime, ManualClock};
     use serde::de::DeserializeOwned;
     use serde_json::{Value, json};
 
     use super::*;
-    use neap_kube_access::Watched;
 
     fn object<K: DeserializeOwned>(uid: &str, spec: &Value) -> K {
         let metadata = json!({"namespace": "shop", "name": "web", "uid": uid});

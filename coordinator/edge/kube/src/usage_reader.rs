@@ -146,18 +146,6 @@ impl UsageReader for KubeUsageReader {
     }
 }
 
-impl From<RequestError> for UsageError {
-    fn from(error: RequestError) -> Self {
-        match error {
-            RequestError::NotFound(_) => Self::NotServed,
-            RequestError::Forbidden(message) => Self::Forbidden(message),
-            RequestError::Throttled(message, _) | RequestError::Other(message) => {
-                Self::Unavailable(message)
-            }
-        }
-    }
-}
-
 /// Returns `None` if it is unknown which time the values cover.
 fn pod_usage(pod: PodMetrics) -> Option<PodUsage> {
     let (is_negative, nanos) = parse_go_duration(&pod.window)?;

@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIGroup;
 use kube::Client;
 use kube::client::Body;
 use neap_api::validate::is_object_name;
+use neap_cluster::UsageError;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
@@ -38,6 +39,18 @@ impl RequestError {
     /// Creates [`Self::Other`] with a message of limited length.
     pub fn other(reason: impl ToString) -> Self {
         Self::Other(shorten(&reason.to_string()))
+    }
+}
+
+impl From<RequestError> for UsageError {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::NotFound(_) => Self::NotServed,
+            RequestError::Forbidden(message) => Self::Forbidden(message),
+            RequestError::Throttled(message, _) | RequestError::Other(message) => {
+                Self::Unavailable(message)
+            }
+        }
     }
 }
 
