@@ -123,9 +123,9 @@ impl DataLoss {
     }
 }
 
-/// What the state of a group means for one of its workloads. Of several groups, the last of these applies.
+/// What the state of a group requires of one of its workloads. If its groups disagree, the variant that is listed later wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum GroupDuty {
+pub enum RequiredAction {
     /// The group is asleep. The workload stays at zero, and wakes the group if someone starts it.
     #[default]
     Sleep,
@@ -141,7 +141,7 @@ pub enum GroupDuty {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupOrder {
     /// Whether its workload runs.
-    pub duty: GroupDuty,
+    pub required_action: RequiredAction,
     /// Whether that overrules its minimum, by `neap.dev/sleep-all`.
     pub sleeps_all: bool,
 }

@@ -85,9 +85,9 @@ pub use config_changes::{ConfigChanges, ConfigKey, ConfigKind};
 pub use config_reader::{ConfigData, ConfigReader, ReadError};
 pub use expansion::expand_references;
 pub use group::{
-    DataLoss, Downtime, GroupDemand, GroupDuty, GroupOrder, GroupPhase, GroupStatus, GroupWake,
+    DataLoss, Downtime, GroupDemand, GroupOrder, GroupPhase, GroupStatus, GroupWake,
     MAX_GROUP_MEMBERS, MAX_GROUPS_OF_NAMESPACE, MemberId, MemberKind, MemberState, MemberStatus,
-    WorkloadSummary,
+    RequiredAction, WorkloadSummary,
 };
 pub use group_objects::{Group, GroupAutoscaler, GroupObjects, Member, MemberHpa};
 pub use heartbeat::Heartbeat;

@@ -163,7 +163,7 @@ fn end_of_lingering(evaluations: impl Iterator<Item = i64>) -> Option<i64> {
         ..spec()
     };
     let order = GroupOrder {
-        duty: neap_cluster::GroupDuty::Run,
+        required_action: neap_cluster::RequiredAction::Run,
         sleeps_all: true,
     };
     let circumstances = Circumstances {

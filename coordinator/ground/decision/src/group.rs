@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use neap_cluster::{GroupDemand, GroupDuty, GroupOrder};
+use neap_cluster::{GroupDemand, GroupOrder, RequiredAction};
 use neap_engine::{
     Bound, ConditionStatus, ConditionType, Direction, Draft, Event, EventKind, Hold, HoldCause,
     Observation, QueueActivity, Reading, ScalingSpec, Step,
@@ -11,7 +11,8 @@ use neap_engine::{
 
 /// Returns whether the target sleeps, so that a fallback would start it beside stopped members.
 pub(super) fn suspends_fallback(order: &GroupOrder, current: i32) -> bool {
-    order.duty <= GroupDuty::Stop || (order.duty == GroupDuty::Stay && current == 0)
+    order.required_action <= RequiredAction::Stop
+        || (order.required_action == RequiredAction::Stay && current == 0)
 }
 
 /// Returns the demand that follows from the target's own evaluation.
@@ -74,10 +75,10 @@ pub(super) fn obey(
     evaluate: impl Fn(&ScalingSpec) -> Draft,
 ) {
     let is_running = draft.facts.current > 0;
-    let has_to_run = match order.duty {
-        GroupDuty::Run => is_running || !spec.pause.scale_out,
-        GroupDuty::Stay | GroupDuty::Sleep => is_running,
-        GroupDuty::Stop => false,
+    let has_to_run = match order.required_action {
+        RequiredAction::Run => is_running || !spec.pause.scale_out,
+        RequiredAction::Stay | RequiredAction::Sleep => is_running,
+        RequiredAction::Stop => false,
     };
     if spec.pause.is_full() {
         return;
@@ -103,7 +104,7 @@ pub(super) fn obey(
             "Triggers are not active, and the workload sleeps with its group (neap.dev/sleep-all)";
         set_activity_message(draft, message);
         draft.explanation.follows_group = draft.desired() == 0;
-    } else if order.duty == GroupDuty::Run {
+    } else if order.required_action == RequiredAction::Run {
         draft.explanation.follows_group =
             !is_running && draft.desired() > 0 && demand != GroupDemand::Active;
     } else {

@@ -15,15 +15,15 @@ use neap_units::clock::{BootTime, Clock};
 use tokio_util::sync::CancellationToken;
 
 use super::namespace::NamespaceGroups;
-use super::pass::Pass;
+use super::reconcile_context::ReconcileContext;
 use crate::context::DeciderParts;
 use crate::scale_client::{ScaleClient, ScaleWrite};
 
-/// Maximum time between two passes. No event reports that a watch is current again, or that KEDA has stopped.
+/// Maximum time between two reconciliations. No event reports that a watch is current again, or that KEDA has stopped.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A namespace waits for this many times the duration of its last pass, so that a busy one cannot take a whole thread.
+/// A namespace waits for this many times the duration of its last reconciliation, so that a busy one cannot take a whole thread.
 const REST_FACTOR: u32 = 9;
-/// Limits that wait, because a pass also takes long if the process was stalled.
+/// Limits that wait, because a reconciliation also takes long if the process was stalled.
 const MAX_REST: Duration = Duration::from_millis(200);
 
 /// The namespace, the member, and the error.
@@ -89,7 +89,7 @@ impl GroupController {
             let due = self.namespaces.iter().filter(|(_, one)| one.due_at <= now);
             let due: Vec<Arc<str>> = due.map(|(name, _)| name.clone()).collect();
             for name in due {
-                if neap_tasks::isolate("groups", || self.pass(&name, &leadership)).is_err() {
+                if neap_tasks::isolate("groups", || self.reconcile(&name, &leadership)).is_err() {
                     // Its requests must not wait for ever. Its next change starts it again.
                     self.cache.publish_groups(&name, Vec::new(), HashMap::new());
                 }
@@ -98,23 +98,23 @@ impl GroupController {
         }
     }
 
-    fn pass(&mut self, name: &Arc<str>, leadership: &Leadership) {
+    fn reconcile(&mut self, name: &Arc<str>, leadership: &Leadership) {
         let leader = leadership.own().map(|own| own.id);
         let mut groups = self.namespaces.remove(name).unwrap_or_default().groups;
         let now = self.clock.boottime();
         let objects = self
             .cache
             .group_objects(name, |id| groups.memory.members.contains_key(id));
-        let pass = Pass {
+        let context = ReconcileContext {
             objects: &objects,
             leads: leader.is_some(),
             has_leader: leadership.leader.is_some(),
             is_outdated: self.cache.has_outdated_groups(name, now),
             now,
             wall: self.clock.wall(),
-            next_at: Cell::default(),
+            requeue_at: Cell::default(),
         };
-        let outcome = groups.update(&pass);
+        let outcome = groups.update(&context);
         self.cache
             .publish_groups(name, outcome.statuses, outcome.orders);
         for (id, (from, to), cancel) in outcome.writes {
@@ -136,8 +136,8 @@ impl GroupController {
         }
         let is_in_use = !groups.memory.groups.is_empty() || !objects.workloads.is_empty();
         // Namespaces share this time, so that the task wakes once for all.
-        pass.remind(is_in_use.then(|| now.next_multiple(RECHECK_INTERVAL)));
-        if let Some(due_at) = pass.next_at.get() {
+        context.requeue_by(is_in_use.then(|| now.next_multiple(RECHECK_INTERVAL)));
+        if let Some(due_at) = context.requeue_at.get() {
             let end = self.clock.boottime();
             let namespace = Namespace {
                 groups,

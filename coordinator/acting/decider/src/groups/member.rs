@@ -1,13 +1,13 @@
-//! What is remembered of one workload between passes: its replicas before its sleep, and how its start goes.
+//! What is remembered of one workload between reconciliations: its replicas before its sleep, and how its start goes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use neap_cluster::{Downtime, GroupDuty, Member, PodInfo, Readiness};
+use neap_cluster::{Downtime, Member, PodInfo, Readiness, RequiredAction};
 use neap_units::clock::BootTime;
 
-use super::part::{Part, Role, scaled_object};
-use super::pass::Pass;
+use super::reconcile_context::ReconcileContext;
+use super::role::{ClassifiedMember, Role, scaled_object};
 use super::state::Tier;
 use super::writes::MemberWrites;
 
@@ -32,8 +32,8 @@ pub(super) struct MemberMemory {
     starting_since: Option<BootTime>,
     /// When it was last changed or created again, if it had a ready pod then.
     replaced_at: Option<BootTime>,
-    /// Its duty in the last pass, if it took part in a group.
-    pub(super) duty: Option<GroupDuty>,
+    /// What its groups required of it in the last reconciliation, if it took part in a group.
+    pub(super) required_action: Option<RequiredAction>,
     /// When its groups last let it go to zero.
     rested_at: Option<BootTime>,
     pub(super) downtime: Option<Arc<Downtime>>,
@@ -54,18 +54,23 @@ struct Sighting {
 }
 
 impl MemberMemory {
-    /// Compares the workload with that of the last pass. `is_first_sight` says that it may have existed for long.
-    pub(super) fn observe(&mut self, member: &Member, is_first_sight: bool, pass: &Pass<'_>) {
+    /// Compares the workload with that of the last reconciliation. `is_first_sight` says that it may have existed for long.
+    pub(super) fn observe(
+        &mut self,
+        member: &Member,
+        is_first_sight: bool,
+        context: &ReconcileContext<'_>,
+    ) {
         let (workload, autoscaler) = (&member.workload, scaled_object(member));
         // A ScaledObject that is deleted during the stop may still get its write through.
-        let had_scaled_object = self.duty == Some(GroupDuty::Stop)
+        let had_scaled_object = self.required_action == Some(RequiredAction::Stop)
             && self.last.is_some_and(|last| last.has_scaled_object);
         let sighting = Sighting {
             uid_hash: workload.uid_hash,
             template_hash: workload.template_hash,
             is_running: workload.replicas > 0,
             has_scaled_object: autoscaler.is_some() || had_scaled_object,
-            is_outdated: pass.is_outdated,
+            is_outdated: context.is_outdated,
         };
         let last = self.last.replace(sighting);
         let last_running =
@@ -79,7 +84,7 @@ impl MemberMemory {
             let was_stopped = (last_running.is_none() && self.replicas.is_some())
                 || self
                     .rested_at
-                    .is_some_and(|at| pass.now < at + OVERTAKING_TIME);
+                    .is_some_and(|at| context.now < at + OVERTAKING_TIME);
             self.replicas = was_stopped.then(|| autoscaler.object.spec.hpa_min_replicas());
         } else if last_running.is_some_and(|last| !last.has_scaled_object) {
             self.replicas = None;
@@ -88,16 +93,16 @@ impl MemberMemory {
 
         let has_changed = last.is_some_and(|last| last.template_hash != workload.template_hash);
         if sighting.is_running && (last_running.is_none() || has_changed) {
-            (self.is_started, self.starting_since) = (!is_first_sight, Some(pass.now));
-            self.replaced_at = (!is_first_sight && self.is_ready(member)).then_some(pass.now);
+            (self.is_started, self.starting_since) = (!is_first_sight, Some(context.now));
+            self.replaced_at = (!is_first_sight && self.is_ready(member)).then_some(context.now);
         } else if self
             .replaced_at
-            .is_some_and(|at| pass.now < at + REPLACEMENT_TIME)
+            .is_some_and(|at| context.now < at + REPLACEMENT_TIME)
         {
             self.starting_since = self.starting_since.or(self.replaced_at);
-        } else if last.is_some_and(|last| last.is_outdated) && !pass.is_outdated {
+        } else if last.is_some_and(|last| last.is_outdated) && !context.is_outdated {
             // No pod starts without the API server.
-            self.starting_since = self.starting_since.map(|_| pass.now);
+            self.starting_since = self.starting_since.map(|_| context.now);
         }
         self.is_started &= sighting.is_running;
         self.late_with
@@ -117,34 +122,39 @@ impl MemberMemory {
     }
 
     /// Records what its groups have decided.
-    pub(super) fn follow(&mut self, part: Part<'_>, duty: Option<GroupDuty>, pass: &Pass<'_>) {
-        let (member, now) = (part.member, pass.now);
-        let (is_ready, is_at_zero) = (self.is_ready(member), member.workload.replicas == 0);
-        let has_to_run = duty == Some(GroupDuty::Run);
-        let is_awaited = has_to_run && !is_ready && (is_at_zero || self.duty != duty);
+    pub(super) fn follow(
+        &mut self,
+        member: ClassifiedMember<'_>,
+        action: Option<RequiredAction>,
+        context: &ReconcileContext<'_>,
+    ) {
+        let (cached, now) = (member.cached, context.now);
+        let (is_ready, is_at_zero) = (self.is_ready(cached), cached.workload.replicas == 0);
+        let has_to_run = action == Some(RequiredAction::Run);
+        let is_awaited = has_to_run && !is_ready && (is_at_zero || self.required_action != action);
         if !has_to_run {
             // Beside a stopped database, it has no chance to become ready.
             self.starting_since = None;
         } else if is_awaited {
             self.starting_since.get_or_insert(now);
         }
-        if matches!(duty, Some(GroupDuty::Sleep | GroupDuty::Stop)) {
+        if matches!(action, Some(RequiredAction::Sleep | RequiredAction::Stop)) {
             self.rested_at = Some(now);
         }
         self.is_started &= !has_to_run;
         self.is_returning &= !self.is_late();
-        self.duty = duty;
+        self.required_action = action;
 
         let is_stopped = is_awaited
-            || (is_at_zero && self.replicas.is_some() && duty.is_some())
-            || (duty == Some(GroupDuty::Stop) && *part.role == Role::Follows);
+            || (is_at_zero && self.replicas.is_some() && action.is_some())
+            || (action == Some(RequiredAction::Stop) && *member.role == Role::Follows);
         let is_starting = self.starting_since.is_some() && !self.is_late();
         let end = match self.is_down() {
             false if is_stopped => None,
-            true if !is_stopped && !is_starting => Some(now + pass.objects.service_delay),
+            true if !is_stopped && !is_starting => Some(now + context.objects.service_delay),
             _ => return,
         };
-        let (id, pod_labels) = (part.id.clone(), member.workload.pod_labels.clone());
+        let (id, pod_labels) = (member.id.clone(), cached.workload.pod_labels.clone());
         self.downtime = Some(Arc::new(Downtime {
             id,
             pod_labels,
@@ -173,8 +183,9 @@ impl MemberMemory {
     }
 
     /// Whether its start has taken longer than `timeout`.
-    pub(super) fn is_overdue(&self, timeout: Duration, pass: &Pass<'_>) -> bool {
-        self.late_at(timeout).is_some_and(|at| !pass.is_before(at))
+    pub(super) fn is_overdue(&self, timeout: Duration, context: &ReconcileContext<'_>) -> bool {
+        self.late_at(timeout)
+            .is_some_and(|at| !context.waits_until(at))
     }
 
     /// Returns until when its start keeps the cooldown from counting.

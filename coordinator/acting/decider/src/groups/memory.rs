@@ -1,4 +1,4 @@
-//! What is remembered of a namespace between passes, and the part of it that routes record for other coordinators.
+//! What is remembered of a namespace between reconciliations, and the part of it that routes record for other coordinators.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use neap_cluster::{
 use neap_units::clock::BootTime;
 
 use super::member::MemberMemory;
-use super::pass::Pass;
+use super::reconcile_context::ReconcileContext;
 use super::state::State;
 
 /// For this long, a workload is remembered that is deleted or in no group.
@@ -22,12 +22,12 @@ const MAX_RETAINED: usize = 8 * MAX_GROUP_MEMBERS;
 /// Maximum number of sleeping members in a route's record. With the late ones, they fit into the message of a condition.
 const MAX_RECORDED: usize = 2 * MAX_GROUP_MEMBERS;
 
-pub(super) type Memories = BTreeMap<MemberId, MemberMemory>;
+pub(super) type MemberMemories = BTreeMap<MemberId, MemberMemory>;
 
 #[derive(Debug, Default)]
 pub(super) struct Memory {
     pub(super) groups: HashMap<RouteId, GroupMemory>,
-    pub(super) members: Memories,
+    pub(super) members: MemberMemories,
 }
 
 #[derive(Debug, Default)]
@@ -50,22 +50,22 @@ pub(super) struct Progress {
     pub(super) is_new: bool,
     /// The cooldown counts from this time. `None` until a start or a Job has ended.
     pub(super) idle_since: Option<BootTime>,
-    /// When the wake began, and a member for which it waited at the last pass.
+    /// When the wake began, and a member for which it waited at the last reconciliation.
     pub(super) awaited: Option<(BootTime, MemberId)>,
     pub(super) last_wake: Option<GroupWake>,
 }
 
 impl Memory {
     /// Brings it up to date with the objects.
-    pub(super) fn update(&mut self, pass: &Pass<'_>) {
-        let (workloads, now) = (&pass.objects.workloads, pass.now);
+    pub(super) fn update(&mut self, context: &ReconcileContext<'_>) {
+        let (workloads, now) = (&context.objects.workloads, context.now);
         let mut first_sights = BTreeSet::new();
-        for group in &pass.objects.groups {
+        for group in &context.objects.groups {
             let is_new = !self.groups.contains_key(&group.route);
             let memory = self.groups.entry(group.route.clone()).or_default();
             let ids = &mut memory.members;
-            if is_new || !pass.leads {
-                ids.extend(read_record(group, &mut self.members, pass));
+            if is_new || !context.leads {
+                ids.extend(read_record(group, &mut self.members, context));
             }
             if let Ok(selected) = &group.members {
                 ids.retain(|id| !workloads.contains_key(id) && self.members.contains_key(id));
@@ -78,51 +78,57 @@ impl Memory {
             }
             (memory.kept_at, memory.timeout) = (now, group.timeout);
         }
-        self.forget_groups(pass);
+        self.forget_groups(context);
         for (id, member) in workloads {
             let memory = self.members.entry(id.clone()).or_default();
-            memory.observe(member, first_sights.contains(id), pass);
+            memory.observe(member, first_sights.contains(id), context);
         }
-        self.forget_workloads(pass);
+        self.forget_workloads(context);
     }
 
     /// Forgets the groups whose routes are removed, once their members have had time to start.
-    fn forget_groups(&mut self, pass: &Pass<'_>) {
-        let routes: BTreeSet<_> = pass.objects.groups.iter().map(|one| &one.route).collect();
+    fn forget_groups(&mut self, context: &ReconcileContext<'_>) {
+        let routes: BTreeSet<_> = context
+            .objects
+            .groups
+            .iter()
+            .map(|one| &one.route)
+            .collect();
         let removed = self.groups.iter().filter(|(id, _)| !routes.contains(id));
         let mut removed: Vec<_> = removed.map(|(id, one)| (one.kept_at, id.clone())).collect();
         removed.sort_unstable();
         for (_, oldest) in removed.iter().rev().skip(MAX_GROUPS_OF_NAMESPACE) {
             self.groups.remove(oldest);
         }
-        let can_start = pass.has_leader && !pass.is_outdated && pass.objects.pause.is_none();
+        let can_start =
+            context.has_leader && !context.is_outdated && context.objects.pause.is_none();
         self.groups.retain(|route, group| {
             if !can_start {
-                group.kept_at = pass.now;
+                group.kept_at = context.now;
             }
-            routes.contains(route) || pass.is_before(group.kept_at + group.timeout)
+            routes.contains(route) || context.waits_until(group.kept_at + group.timeout)
         });
     }
 
     /// Forgets the workloads that are in no group, unless they are at zero or deleted, and may come back.
-    fn forget_workloads(&mut self, pass: &Pass<'_>) {
+    fn forget_workloads(&mut self, context: &ReconcileContext<'_>) {
         let in_groups: BTreeSet<_> = self.groups.values().flat_map(|one| &one.members).collect();
         let times = self.members.values().map(|memory| memory.listed_at);
-        let mut times: Vec<BootTime> = times.filter(|at| *at < pass.now).collect();
+        let mut times: Vec<BootTime> = times.filter(|at| *at < context.now).collect();
         times.sort_unstable();
         let too_old = times.iter().rev().nth(MAX_RETAINED).copied();
         self.members.retain(|id, memory| {
-            let member = pass.objects.workloads.get(id);
+            let member = context.objects.workloads.get(id);
             if member.is_none() {
                 memory.observe_absence();
             }
             let is_in_use = member.is_some_and(|one| {
                 let sleeps = one.workload.replicas_before_sleep.is_some();
-                sleeps || memory.listed_at == pass.now || in_groups.contains(id)
+                sleeps || memory.listed_at == context.now || in_groups.contains(id)
             });
             let may_return =
                 memory.replicas_before_sleep().is_some() && Some(memory.listed_at) > too_old;
-            is_in_use || (may_return && pass.is_before(memory.listed_at + RETENTION))
+            is_in_use || (may_return && context.waits_until(memory.listed_at + RETENTION))
         });
     }
 
@@ -154,12 +160,16 @@ impl Memory {
 }
 
 /// Takes over what the leader has recorded in the route. Returns the sleeping members.
-fn read_record(group: &Group, memories: &mut Memories, pass: &Pass<'_>) -> Vec<MemberId> {
+fn read_record(
+    group: &Group,
+    memories: &mut MemberMemories,
+    context: &ReconcileContext<'_>,
+) -> Vec<MemberId> {
     for id in group.members.iter().flatten() {
         let late_with = group.record.late.get(&id.to_string()).copied();
         let memory = memories.entry(id.clone()).or_default();
         // A new route of the leader may select a member of an older one.
-        memory.late_with = late_with.or(memory.late_with.filter(|_| pass.leads));
+        memory.late_with = late_with.or(memory.late_with.filter(|_| context.leads));
     }
     let mut asleep = Vec::new();
     for (name, replicas) in group.record.asleep.iter().take(MAX_RECORDED) {
@@ -168,7 +178,7 @@ fn read_record(group: &Group, memories: &mut Memories, pass: &Pass<'_>) -> Vec<M
         };
         let memory = memories.entry(id.clone()).or_default();
         if memory.replicas.is_none() {
-            (memory.replicas, memory.listed_at) = (Some(*replicas), pass.now);
+            (memory.replicas, memory.listed_at) = (Some(*replicas), context.now);
         }
         asleep.push(id);
     }
@@ -197,14 +207,14 @@ mod tests {
             let route = RouteId::new(RouteKind::HttpScaledObject, key);
             memory.groups.insert(route, group);
         }
-        memory.update(&Pass {
+        memory.update(&ReconcileContext {
             objects: &GroupObjects::default(),
             leads: true,
             has_leader: true,
             is_outdated: false,
             now: at(1_000),
             wall: jiff::Timestamp::UNIX_EPOCH,
-            next_at: Default::default(),
+            requeue_at: Default::default(),
         });
         assert_eq!(memory.groups.len(), MAX_GROUPS_OF_NAMESPACE);
         assert!(memory.groups.values().all(|one| one.kept_at >= at(900)));

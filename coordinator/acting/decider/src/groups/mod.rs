@@ -3,13 +3,13 @@
 //! Start reading at [`state::State`], from which all else follows. [`namespace`] feeds it, and acts on it.
 
 mod controller;
-mod duties;
 mod group;
 mod member;
 mod memory;
 mod namespace;
-mod part;
-mod pass;
+mod reconcile_context;
+mod required_actions;
+mod role;
 mod state;
 mod status;
 mod warnings;

@@ -1,23 +1,23 @@
-//! One pass over the groups of a namespace: from its objects to their states, and from these to orders, writes and holds.
+//! Reconciles the groups of a namespace: from its objects to their states, and from these to orders, writes and holds.
 
 use std::collections::{BTreeSet, HashMap};
 
 use neap_api::annotations::SLEEP_ALL;
 use neap_api::http::RouteId;
-use neap_cluster::{EventRecord, GroupDuty, GroupOrder, GroupStatus, MemberId};
+use neap_cluster::{EventRecord, GroupOrder, GroupStatus, MemberId, RequiredAction};
 use neap_units::ObjectKey;
 use tokio_util::sync::CancellationToken;
 
-use super::duties::Duties;
-use super::group::{Need, WorkingGroup};
+use super::group::{EffectiveGroup, Need};
 use super::member::MemberMemory;
 use super::memory::Memory;
-use super::part::{Part, Parts, Role};
-use super::pass::Pass;
-use super::status::Description;
+use super::reconcile_context::ReconcileContext;
+use super::required_actions::RequiredActions;
+use super::role::{ClassifiedMember, ClassifiedMembers, Role};
+use super::status::ReconciledGroup;
 use super::warnings::Warnings;
 
-/// What follows from a pass.
+/// What follows from a reconciliation.
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) statuses: Vec<GroupStatus>,
@@ -34,47 +34,47 @@ pub(super) struct NamespaceGroups {
 }
 
 impl NamespaceGroups {
-    pub(super) fn update(&mut self, pass: &Pass<'_>) -> Outcome {
-        self.memory.update(pass);
-        let parts = Parts::new(pass.objects, |id| {
+    pub(super) fn update(&mut self, context: &ReconcileContext<'_>) -> Outcome {
+        self.memory.update(context);
+        let classified = ClassifiedMembers::new(context.objects, |id| {
             let memory = self.memory.members.get(id);
             memory.is_some_and(|one| one.replicas.is_some())
         });
-        let groups = pass.objects.groups.iter();
+        let groups = context.objects.groups.iter();
         let checked = groups
             .clone()
-            .map(|group| WorkingGroup::new(group, &parts, pass));
+            .map(|group| EffectiveGroup::new(group, &classified, context));
         let checked: Vec<_> = checked.collect();
-        let working: Vec<_> = checked.iter().flatten().collect();
-        let mut needs = self.advance(&working, pass);
+        let effective: Vec<_> = checked.iter().flatten().collect();
+        let mut needs = self.advance(&effective, context);
 
-        let duties = Duties::new(&working, &parts, &self.memory, pass);
+        let actions = RequiredActions::new(&effective, &classified, &self.memory, context);
         let mut outcome = Outcome::default();
-        for part in parts.of(pass.objects.workloads.keys()) {
-            let Some(memory) = self.memory.members.get_mut(part.id) else {
+        for member in classified.of(context.objects.workloads.keys()) {
+            let Some(memory) = self.memory.members.get_mut(member.id) else {
                 continue;
             };
-            let duty = duties.of_workloads.get(part.id).copied();
-            let wanted = wanted_write(part, duty, memory, pass);
-            let write = memory.writes.next(&part.member.workload, wanted, pass);
+            let action = actions.of_workloads.get(member.id).copied();
+            let wanted = wanted_write(member, action, memory, context);
+            let write = memory.writes.next(&member.cached.workload, wanted, context);
             outcome
                 .writes
-                .extend(write.map(|(change, cancel)| (part.id.clone(), change, cancel)));
-            memory.follow(part, duty, pass);
+                .extend(write.map(|(change, cancel)| (member.id.clone(), change, cancel)));
+            memory.follow(member, action, context);
         }
-        outcome.orders = duties.orders(&parts);
+        outcome.orders = actions.orders(&classified);
 
         for (group, checked) in groups.zip(&checked) {
-            let description = Description {
+            let reconciled = ReconciledGroup {
                 group,
-                parts: parts.of(group.members.iter().flatten()).collect(),
+                selected: classified.of(group.members.iter().flatten()).collect(),
                 memory: &self.memory,
-                pass,
+                context,
             };
-            let status = description.status(checked.as_ref().err(), needs.remove(&group.route));
+            let status = reconciled.status(checked.as_ref().err(), needs.remove(&group.route));
             outcome
                 .events
-                .extend(self.warnings.update(&description, &status));
+                .extend(self.warnings.update(&reconciled, &status));
             outcome.statuses.push(status);
         }
         self.warnings.retain(&self.memory);
@@ -84,8 +84,8 @@ impl NamespaceGroups {
     /// Decides the state of each group that is in effect. Returns why groups are needed.
     fn advance(
         &mut self,
-        groups: &[&WorkingGroup<'_>],
-        pass: &Pass<'_>,
+        groups: &[&EffectiveGroup<'_>],
+        context: &ReconcileContext<'_>,
     ) -> HashMap<RouteId, String> {
         let Memory {
             groups: known,
@@ -96,8 +96,8 @@ impl NamespaceGroups {
             let former = known
                 .get_mut(&group.group.route)
                 .and_then(|one| one.progress.take());
-            progress.push(former.unwrap_or_else(|| group.begin(members, pass)));
-            needs.push(group.need(&mut progress[index], members, pass));
+            progress.push(former.unwrap_or_else(|| group.begin(members, context)));
+            needs.push(group.need(&mut progress[index], members, context));
         }
 
         // The groups that are not in effect run their members.
@@ -114,10 +114,10 @@ impl NamespaceGroups {
 
         let mut reasons = HashMap::new();
         for ((group, mut progress), need) in groups.iter().zip(progress).zip(needs) {
-            group.advance(&mut progress, need.is_some(), &in_use, members, pass);
+            group.advance(&mut progress, need.is_some(), &in_use, members, context);
             let route = &group.group.route;
             known.entry(route.clone()).or_default().progress = Some(progress);
-            if pass.leads
+            if context.leads
                 && let Some(Need::Because(why)) = need
             {
                 reasons.insert(route.clone(), why);
@@ -129,7 +129,7 @@ impl NamespaceGroups {
 
 /// Adds the workloads of the needed groups to `in_use`, and gives a need to each group that one of these workloads needs.
 fn spread_needs(
-    groups: &[&WorkingGroup<'_>],
+    groups: &[&EffectiveGroup<'_>],
     needs: &mut [Option<Need>],
     in_use: &mut BTreeSet<MemberId>,
 ) {
@@ -143,8 +143,11 @@ fn spread_needs(
     loop {
         // A group that runs the workload of another route needs that route's group too.
         while let Some(group) = needed.pop().map(|index| groups[index]) {
-            in_use.extend(group.parts().map(|part| part.id.clone()));
-            let autoscalers = group.members.iter().filter_map(|part| part.scaled_object());
+            in_use.extend(group.members_and_front().map(|member| member.id.clone()));
+            let autoscalers = group
+                .members
+                .iter()
+                .filter_map(|member| member.scaled_object());
             let others = autoscalers
                 .chain([group.front])
                 .filter_map(|one| by_front.get(&one.key));
@@ -174,23 +177,23 @@ fn spread_needs(
 
 /// Returns the former and the new replicas of a workload, if the group itself has to scale it.
 fn wanted_write(
-    part: Part<'_>,
-    duty: Option<GroupDuty>,
+    member: ClassifiedMember<'_>,
+    action: Option<RequiredAction>,
     memory: &MemberMemory,
-    pass: &Pass<'_>,
+    context: &ReconcileContext<'_>,
 ) -> Option<(i32, i32)> {
-    if !pass.leads || pass.objects.pause.is_some() || part.scaled_object().is_some() {
+    if !context.leads || context.objects.pause.is_some() || member.scaled_object().is_some() {
         return None;
     }
-    let (workload, remembered) = (&part.member.workload, memory.replicas_before_sleep());
-    match duty {
+    let (workload, remembered) = (&member.cached.workload, memory.replicas_before_sleep());
+    match action {
         // No group would wake it.
         None => Some((0, workload.replicas_before_sleep?)),
         // An HPA does not scale from zero, so its workload cannot stay there.
-        Some(duty) if duty == GroupDuty::Run || *part.role != Role::Follows => {
+        Some(action) if action == RequiredAction::Run || *member.role != Role::Follows => {
             Some((0, remembered?))
         }
-        Some(GroupDuty::Stop) if part.is_running() => Some((workload.replicas, 0)),
+        Some(RequiredAction::Stop) if member.is_running() => Some((workload.replicas, 0)),
         // It was created again, or has lost its ScaledObject. Putting it to sleep once more adds the record, which commands
         // and earlier releases look for.
         Some(_) => Some((

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use neap_cluster::{GroupDuty, GroupPhase};
+use neap_cluster::{GroupPhase, RequiredAction};
 use neap_units::clock::BootTime;
 
 /// The order in which a group stops its workloads. Each tier may use the later ones.
@@ -93,12 +93,12 @@ impl State {
         matches!(self, Self::Waking { .. } | Self::Awake)
     }
 
-    pub(super) fn duty(self, tier: Tier) -> GroupDuty {
+    pub(super) fn required_action(self, tier: Tier) -> RequiredAction {
         match self {
-            Self::Asleep => GroupDuty::Sleep,
-            Self::Waking { .. } | Self::Awake => GroupDuty::Run,
-            Self::GoingToSleep(turn) if tier <= turn => GroupDuty::Stop,
-            Self::GoingToSleep(_) => GroupDuty::Stay,
+            Self::Asleep => RequiredAction::Sleep,
+            Self::Waking { .. } | Self::Awake => RequiredAction::Run,
+            Self::GoingToSleep(turn) if tier <= turn => RequiredAction::Stop,
+            Self::GoingToSleep(_) => RequiredAction::Stay,
         }
     }
 

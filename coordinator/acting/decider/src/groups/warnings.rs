@@ -9,9 +9,9 @@ use neap_cluster::{EventRecord, EventSeverity, GroupPhase, GroupStatus, MemberSt
 use neap_units::clock::BootTime;
 
 use super::memory::Memory;
-use super::part::Role;
+use super::role::Role;
 use super::state::Tier;
-use super::status::Description;
+use super::status::ReconciledGroup;
 
 /// A problem is reported once it has lasted this long, because the objects of a group are created one by one.
 const WARNING_DELAY: Duration = Duration::from_secs(2);
@@ -26,21 +26,22 @@ impl Warnings {
     /// Returns the Events that are due.
     pub(super) fn update(
         &mut self,
-        group: &Description<'_>,
+        group: &ReconciledGroup<'_>,
         status: &GroupStatus,
     ) -> Vec<EventRecord> {
-        let (pass, mut events) = (group.pass, Vec::new());
+        let (context, mut events) = (group.context, Vec::new());
         let mut former = self.0.remove(&status.route).unwrap_or_default();
         // After an outage they are all sent again, because the last ones may have been lost.
-        let may_send = pass.leads && !pass.is_outdated && pass.objects.pause.is_none();
+        let may_send = context.leads && !context.is_outdated && context.objects.pause.is_none();
         let Some(front) = group.front().filter(|one| may_send && one.owner.is_neap()) else {
             return events;
         };
         let known = self.0.entry(status.route.clone()).or_default();
         let problems = faults(group, status).chain(status.problem.clone());
         let problems = problems.chain(left_running(group, status));
-        let parts = group.parts.iter().filter(|_| status.problem.is_none());
-        let sleepless = parts.filter_map(|part| part.why_it_prevents_sleep(group.group.sleeps_all));
+        let members = group.selected.iter().filter(|_| status.problem.is_none());
+        let sleepless =
+            members.filter_map(|member| member.why_it_prevents_sleep(group.group.sleeps_all));
         let problems =
             problems.chain(sleepless.map(|why| format!("the group does not sleep, because {why}")));
         let job = group.group.job.iter().map(|job| {
@@ -49,8 +50,8 @@ impl Warnings {
         let delayed = problems.map(|problem| (problem, WARNING_DELAY));
         for (problem, delay) in delayed.chain(job.map(|problem| (problem, JOB_DELAY))) {
             let note = format!("{WAKE_WITH} of {}: {problem}", status.route);
-            let mut due = former.remove(&note).unwrap_or(Some(pass.now + delay));
-            if due.take_if(|at| !pass.is_before(*at)).is_some() {
+            let mut due = former.remove(&note).unwrap_or(Some(context.now + delay));
+            if due.take_if(|at| !context.waits_until(*at)).is_some() {
                 events.push(EventRecord {
                     regarding: front.key.clone(),
                     uid: front.object.metadata.uid.clone().unwrap_or_default(),
@@ -70,7 +71,7 @@ impl Warnings {
 }
 
 /// Names the members that do not run when they should.
-fn faults(group: &Description<'_>, status: &GroupStatus) -> impl Iterator<Item = String> {
+fn faults(group: &ReconciledGroup<'_>, status: &GroupStatus) -> impl Iterator<Item = String> {
     status.members.iter().filter_map(|member| {
         let is_faulty = member.state == MemberState::Late
             || member.is_stranded
@@ -83,15 +84,15 @@ fn faults(group: &Description<'_>, status: &GroupStatus) -> impl Iterator<Item =
 
 /// Names the members that `neap.dev/sleep-all` lets run beside stopped ones. The text changes with each sleep, so its Event
 /// does not expire.
-fn left_running(group: &Description<'_>, status: &GroupStatus) -> Vec<String> {
+fn left_running(group: &ReconciledGroup<'_>, status: &GroupStatus) -> Vec<String> {
     let is_asleep = status.phase == GroupPhase::Asleep;
     let sleepers = group
-        .parts
+        .selected
         .iter()
-        .filter(|part| *part.role == Role::Follows);
+        .filter(|member| *member.role == Role::Follows);
     // Another group may keep one running.
-    let sleepers = sleepers.filter(|part| !is_asleep || !part.is_running());
-    let stopping = sleepers.max_by_key(|part| part.tier());
+    let sleepers = sleepers.filter(|member| !is_asleep || !member.is_running());
+    let stopping = sleepers.max_by_key(|member| member.tier());
     let Some(stopping) = stopping.filter(|_| group.group.sleeps_all && status.problem.is_none())
     else {
         return Vec::new();
@@ -102,17 +103,17 @@ fn left_running(group: &Description<'_>, status: &GroupStatus) -> Vec<String> {
     } else {
         "will stop"
     };
-    let running = group.parts.iter().filter(|part| part.is_running());
-    let notes = running.filter_map(|part| {
-        let cause = match part.role {
-            Role::StaysForHpa(_) | Role::StaysForScaledObject => part.why_it_stays()?,
+    let running = group.selected.iter().filter(|member| member.is_running());
+    let notes = running.filter_map(|member| {
+        let cause = match member.role {
+            Role::StaysForHpa(_) | Role::StaysForScaledObject => member.why_it_stays()?,
             Role::LeftAlone(reason) if loses_database => reason.clone(),
-            Role::Follows if is_asleep && loses_database && part.tier() == Tier::Services => {
-                group.why_running(*part)?
+            Role::Follows if is_asleep && loses_database && member.tier() == Tier::Services => {
+                group.why_running(*member)?
             }
             _ => return None,
         };
-        let (id, other) = (part.id, stopping.id);
+        let (id, other) = (member.id, stopping.id);
         Some(format!(
             "{id} keeps running while the group sleeps, and {other} {stops}: {cause}"
         ))

@@ -7,7 +7,7 @@ use neap_cluster::{ScaleError, WorkloadSummary};
 use neap_units::clock::BootTime;
 use tokio_util::sync::CancellationToken;
 
-use super::pass::Pass;
+use super::reconcile_context::ReconcileContext;
 
 /// Time before a write is repeated for the same version. By then, the cache shows one that was applied after all.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -49,13 +49,13 @@ impl MemberWrites {
         &mut self,
         workload: &WorkloadSummary,
         wanted: Option<(i32, i32)>,
-        pass: &Pass<'_>,
+        context: &ReconcileContext<'_>,
     ) -> Option<((i32, i32), CancellationToken)> {
         self.recorded_in.take_if(|_| workload.replicas > 0);
         self.error.take_if(|_| wanted.is_none());
         self.last.take_if(|last| {
             last.retry_at.is_some_and(|at| {
-                last.resource_version != workload.resource_version || !pass.is_before(at)
+                last.resource_version != workload.resource_version || !context.waits_until(at)
             })
         });
         if let Some(last) = &self.last {

@@ -1,6 +1,6 @@
 //! What a ScaledObject reads from an event source that a group has stopped.
 
-use neap_cluster::{GroupDuty, GroupOrder};
+use neap_cluster::{GroupOrder, RequiredAction};
 use neap_poller::Poller;
 
 use super::collected::CollectedReadings;
@@ -17,7 +17,7 @@ pub(crate) fn excuse(
     poller: &Poller,
 ) {
     // Nothing shows that the queue is empty, so that must not remove pods that are meant to run.
-    let is_meant_to_run = order.is_none_or(|order| order.duty == GroupDuty::Run);
+    let is_meant_to_run = order.is_none_or(|order| order.required_action == RequiredAction::Run);
     let now = sources.now;
     if is_meant_to_run && replicas > spec.compiled.spec.hpa_min() {
         return;

@@ -1,4 +1,4 @@
-//! The workloads of a namespace in one pass, each with what groups may do with it.
+//! Gives each workload of a namespace its [`Role`], which says what groups may do with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,25 +10,27 @@ use neap_cluster::{
 
 use super::state::Tier;
 
-pub(super) struct Parts<'a>(BTreeMap<&'a MemberId, Entry<'a>>);
+/// The workloads of a namespace during one reconciliation.
+pub(super) struct ClassifiedMembers<'a>(BTreeMap<&'a MemberId, Entry<'a>>);
 
-/// What a [`Part`] borrows.
+/// What a [`ClassifiedMember`] borrows.
 struct Entry<'a> {
-    member: &'a Member,
+    cached: &'a Member,
     role: Role,
     sleeps_all: bool,
 }
 
+/// A cached workload with its [`Role`].
 #[derive(Clone, Copy)]
-pub(super) struct Part<'a> {
+pub(super) struct ClassifiedMember<'a> {
     pub(super) id: &'a MemberId,
-    pub(super) member: &'a Member,
+    pub(super) cached: &'a Member,
     pub(super) role: &'a Role,
     /// Whether one of its groups has `neap.dev/sleep-all`.
     pub(super) sleeps_all: bool,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> ClassifiedMembers<'a> {
     /// `is_remembered` says whether a group knows the replicas to which a member returns.
     pub(super) fn new(
         objects: &'a GroupObjects,
@@ -36,28 +38,28 @@ impl<'a> Parts<'a> {
     ) -> Self {
         let groups = objects.groups.iter().filter(|group| group.sleeps_all);
         let ids: BTreeSet<_> = groups.flat_map(|one| &one.members).flatten().collect();
-        let parts = objects.workloads.iter().map(|(id, member)| {
+        let entries = objects.workloads.iter().map(|(id, member)| {
             let sleeps_all = ids.contains(id);
             let entry = Entry {
-                member,
+                cached: member,
                 role: Role::of(member, sleeps_all, is_remembered(id)),
                 sleeps_all,
             };
             (id, entry)
         });
-        Self(parts.collect())
+        Self(entries.collect())
     }
 
     /// Returns those of `ids` that exist.
     pub(super) fn of<'b>(
         &'a self,
         ids: impl IntoIterator<Item = &'b MemberId>,
-    ) -> impl Iterator<Item = Part<'a>> {
+    ) -> impl Iterator<Item = ClassifiedMember<'a>> {
         ids.into_iter().filter_map(|id| {
             let (id, entry) = self.0.get_key_value(id)?;
-            Some(Part {
+            Some(ClassifiedMember {
                 id,
-                member: entry.member,
+                cached: entry.cached,
                 role: &entry.role,
                 sleeps_all: entry.sleeps_all,
             })
@@ -68,14 +70,14 @@ impl<'a> Parts<'a> {
     pub(super) fn taking_part<'b>(
         &'a self,
         ids: impl IntoIterator<Item = &'b MemberId>,
-    ) -> impl Iterator<Item = Part<'a>> {
-        self.of(ids).filter(|part| part.role.takes_part())
+    ) -> impl Iterator<Item = ClassifiedMember<'a>> {
+        self.of(ids).filter(|member| member.role.takes_part())
     }
 }
 
-impl<'a> Part<'a> {
+impl<'a> ClassifiedMember<'a> {
     pub(super) fn tier(self) -> Tier {
-        if self.id.kind == MemberKind::StatefulSet || self.member.workload.has_volume_claim {
+        if self.id.kind == MemberKind::StatefulSet || self.cached.workload.has_volume_claim {
             Tier::Databases
         } else {
             Tier::Services
@@ -83,22 +85,22 @@ impl<'a> Part<'a> {
     }
 
     pub(super) fn is_running(self) -> bool {
-        self.member.workload.replicas > 0
+        self.cached.workload.replicas > 0
     }
 
     /// Whether its HPA keeps it above the minimum, for a metric such as the length of a queue.
     pub(super) fn has_work_by_hpa(self) -> bool {
-        let idle = self.member.hpa.as_ref().and_then(|hpa| hpa.idle_replicas);
-        idle.is_some_and(|idle| self.member.workload.replicas > idle)
+        let idle = self.cached.hpa.as_ref().and_then(|hpa| hpa.idle_replicas);
+        idle.is_some_and(|idle| self.cached.workload.replicas > idle)
     }
 
     pub(super) fn scaled_object(self) -> Option<&'a GroupAutoscaler> {
-        scaled_object(self.member)
+        scaled_object(self.cached)
     }
 
     /// Returns why it runs, if no group will stop it.
     pub(super) fn why_it_stays(self) -> Option<String> {
-        let is_handed_back = (self.member.hpa.as_ref()).is_some_and(|hpa| hpa.is_handed_back);
+        let is_handed_back = (self.cached.hpa.as_ref()).is_some_and(|hpa| hpa.is_handed_back);
         let pauses = (self.scaled_object()).is_some_and(|one| one.object.pauses_scale_in());
         Some(match self.role {
             _ if !self.is_running() => return None,
