@@ -62,12 +62,14 @@ pub(super) struct Wanted {
     patterns: usize,
 }
 
-/// For whom results are kept, and for how long.
+/// How long the agent keeps the results of one directive.
 #[derive(Debug)]
 pub(super) struct Retention {
     pub(super) key: DirectiveKey,
     pub(super) namespace: Arc<str>,
+    /// The address of the pod. If it changes, the earlier results are dropped.
     pub(super) address: Option<IpAddr>,
+    /// Zero for a refused directive.
     pub(super) span: Duration,
 }
 
@@ -77,7 +79,7 @@ pub(super) struct Plan {
     pub(super) endpoints: HashMap<Endpoint, Vec<Wanted>>,
     /// Directives that are not followed.
     pub(super) refused: Vec<(DirectiveKey, Problem)>,
-    /// One for each directive above.
+    /// One for each directive in `endpoints` and `refused`.
     pub(super) retentions: Vec<Retention>,
 }
 

@@ -61,7 +61,8 @@ impl Connection {
             .or_else(|| namespace_of(flags.neap_token.as_deref()?));
         let mut flags = flags.clone();
         let cluster = if flags.address(cluster)?.is_some() {
-            // Keeps a search away from clusters.
+            // The address is that of `--server` or of `neap up`. In the second case, set `--local`. Otherwise a later search
+            // would turn to a cluster once `neap up` has stopped.
             if flags.server.is_none() {
                 flags.local.get_or_insert_default();
             }

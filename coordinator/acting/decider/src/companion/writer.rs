@@ -51,7 +51,8 @@ impl CompanionWriter {
         if desired.is_none() || !target.owner.is_neap() {
             target.forget_waiting_start();
         }
-        // The plan changes at these times.
+        // Evaluate the target again when its companion has to change without any event. Its bounds can be narrowed once
+        // earlier scale writes can no longer be applied, and it is created again when its suspension ends.
         let writes_end = target.writes.throttle.earlier_writes_end();
         let narrows_at = writes_end.filter(|_| !target.companion.observed.is_empty());
         let deadlines = narrows_at
