@@ -75,16 +75,19 @@ pub(crate) async fn fetch(
         Some(_) if service.is_some() && args.names_a_cluster() => {
             in_cluster(service.as_ref()).await?
         }
-        Some(Address::Url(url)) => match (read(connect_to_url(url, headers)?).await, service) {
-            // The address of a trigger mostly works only inside the cluster.
-            (Err(error @ Error::Unreachable(_)), Some(service)) => {
-                let found = in_cluster(Some(&service)).await;
-                found.map_err(|cause| format!("{}; in the cluster: {cause}", explain(error)))?
+        Some(Address::Url(url)) => {
+            let direct = read(connect_to_url(url, headers)?).await;
+            match (direct, service) {
+                // The address of a trigger mostly works only inside the cluster.
+                (Err(error @ Error::Unreachable(_)), Some(service)) => {
+                    let found = in_cluster(Some(&service)).await;
+                    found.map_err(|cause| format!("{}; in the cluster: {cause}", explain(error)))?
+                }
+                (result, _) => result.map_err(|error| {
+                    format!("{}: {}", url.origin().ascii_serialization(), explain(error))
+                })?,
             }
-            (result, _) => result.map_err(|error| {
-                format!("{}: {}", url.origin().ascii_serialization(), explain(error))
-            })?,
-        },
+        }
         None => {
             let advice = |cause| {
                 format!("{cause}; an address can be given as in --prometheus http://localhost:9090")

@@ -56,12 +56,15 @@ fn entries(file: &[u8]) -> Result<Vec<Entry>, PollError> {
 }
 
 fn entry(fields: &mut Decoder<'_>) -> Result<Entry, PollError> {
-    let (count, realm) = (fields.i16()?, String::from_utf8_lossy(sized(fields)?));
+    let count = fields.i16()?;
+    let realm = String::from_utf8_lossy(sized(fields)?);
     let parts: Vec<_> = (0..count)
         .map(|_| sized(fields).map(String::from_utf8_lossy))
         .collect::<Result<_, _>>()?;
-    let (_name_type_and_time, short_version) = (fields.bytes(8)?, fields.u8()?);
-    let key = Key::new(fields.i16()?.into(), sized(fields)?);
+    let _name_type_and_time = fields.bytes(8)?;
+    let short_version = fields.u8()?;
+    let key_type = fields.i16()?;
+    let key = Key::new(key_type.into(), sized(fields)?);
     let long_version = fields.array().map_or(0, u32::from_be_bytes);
     Ok(Entry {
         owner: Principal::new(parts, &realm),
