@@ -3,7 +3,7 @@
 use k8s_openapi::api::core::v1::ServiceSpec;
 use neap_api::ScaleTrigger;
 use neap_manifest::Document;
-use neap_units::ServiceHost;
+use neap_units::split_service_host;
 
 use crate::finding::Severity::{Hint, Warning};
 use crate::finding::{Findings, has_placeholder};
@@ -79,8 +79,8 @@ impl<'a> Address<'a> {
                 Some((host, port)) => (host, Some(port.parse().ok()?)),
                 None => (address.trim(), default_port),
             };
-            let (name, namespace) = match ServiceHost::parse(host) {
-                Some(service) => (service.name, Some(service.namespace)),
+            let (name, namespace) = match split_service_host(host) {
+                Some((name, namespace, _)) => (name, Some(namespace)),
                 None if host.contains('.') => return None,
                 None => (host, None),
             };

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use neap_units::{ObjectKey, ServiceHost};
+use neap_units::{ObjectKey, split_service_host};
 use parking_lot::Mutex;
 
 use crate::store::LocalStore;
@@ -49,9 +49,8 @@ impl ServiceNames {
 /// Parses the DNS name of a Service. The namespace is required, as it is for triggers in a cluster.
 fn service_named(host: &str) -> Option<ObjectKey> {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
-    let service = ServiceHost::parse(&host)?;
-    matches!(service.domain, None | Some("cluster.local"))
-        .then(|| ObjectKey::new(service.namespace, service.name))
+    let (name, namespace, domain) = split_service_host(&host)?;
+    matches!(domain, None | Some("cluster.local")).then(|| ObjectKey::new(namespace, name))
 }
 
 #[cfg(test)]

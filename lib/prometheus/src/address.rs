@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use neap_api::validate::is_object_name;
-use neap_units::ServiceHost;
+use neap_units::split_service_host;
 use reqwest::Url;
 use reqwest::header::HeaderMap;
 
@@ -101,11 +101,9 @@ impl ServiceAddress {
     /// Returns the Service that `url` would mean inside a cluster, such as `http://prometheus.monitoring.svc:9090`.
     pub fn of_url(url: &Url) -> Option<Self> {
         let host = url.domain().filter(|_| url.scheme() == "http")?;
-        let service = ServiceHost::parse(host)?;
+        let (name, namespace, _) = split_service_host(host)?;
         Self::parse(&format!(
-            "{}/{}:{}{}",
-            service.namespace,
-            service.name,
+            "{namespace}/{name}:{}{}",
             url.port_or_known_default()?,
             url.path()
         ))

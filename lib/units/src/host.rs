@@ -26,28 +26,13 @@ fn strip_port(host: &str) -> &str {
     }
 }
 
-/// The DNS name of a Service: `NAME.NAMESPACE`, `NAME.NAMESPACE.svc` or `NAME.NAMESPACE.svc.DOMAIN`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ServiceHost<'a> {
-    /// The name of the Service.
-    pub name: &'a str,
-    /// Its namespace.
-    pub namespace: &'a str,
-    /// The domain of the cluster, if it is written.
-    pub domain: Option<&'a str>,
-}
-
-impl<'a> ServiceHost<'a> {
-    /// Returns `None` for other forms. One of them is `NAME.NAMESPACE.`, which is absolute and so outside the cluster.
-    pub fn parse(host: &'a str) -> Option<Self> {
-        let mut labels = host.splitn(4, '.');
-        let (name, namespace) = (labels.next()?, labels.next()?);
-        matches!(labels.next(), None | Some("svc")).then(|| Self {
-            name,
-            namespace,
-            domain: labels.next(),
-        })
-    }
+/// Splits `NAME.NAMESPACE[.svc[.DOMAIN]]`, the DNS name of a Service, into its name, its namespace and the domain.
+///
+/// Returns `None` for other forms. One of them is `NAME.NAMESPACE.`, which is absolute and so outside the cluster.
+pub fn split_service_host(host: &str) -> Option<(&str, &str, Option<&str>)> {
+    let mut labels = host.splitn(4, '.');
+    let (name, namespace) = (labels.next()?, labels.next()?);
+    matches!(labels.next(), None | Some("svc")).then(|| (name, namespace, labels.next()))
 }
 
 #[cfg(test)]
@@ -80,8 +65,7 @@ mod tests {
             ("a.b.", None),
             ("a.example.com", None),
         ] {
-            let parts = ServiceHost::parse(host).map(|one| (one.name, one.namespace, one.domain));
-            assert_eq!(parts, expected, "{host}");
+            assert_eq!(split_service_host(host), expected, "{host}");
         }
     }
 }

@@ -25,7 +25,7 @@ mod timestamp;
 pub use bytes::Bytes;
 pub use diagnosis::{Diagnosis, FailureKind};
 pub use go_duration::parse_go_duration;
-pub use host::{ServiceHost, host_name};
+pub use host::{host_name, split_service_host};
 pub use ids::{BootId, ContainerId, IdError, NodeName, PodUid};
 pub use leader::{LeaderId, NodeId};
 pub use milli::MilliValue;

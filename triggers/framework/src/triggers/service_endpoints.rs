@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream};
 use neap_api::validate::is_object_name;
 use neap_connect::{FieldError, PollError};
-use neap_units::{ObjectKey, ServiceHost};
+use neap_units::{ObjectKey, split_service_host};
 use reqwest::Url;
 
 use crate::context::TriggerContext;
@@ -36,7 +36,7 @@ impl ServiceEndpoints {
         Ok(Self {
             context: context.clone(),
             service: ObjectKey::new(namespace, name),
-            is_named_by_url: domain.and_then(ServiceHost::parse).is_some(),
+            is_named_by_url: domain.and_then(split_service_host).is_some(),
             aggregate: match aggregation_type {
                 "sum" => |values| values.iter().sum(),
                 "max" => |values| values.iter().copied().fold(f64::MIN, f64::max),

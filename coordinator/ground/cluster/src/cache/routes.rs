@@ -8,7 +8,7 @@ use neap_api::http::{
     BYPASS_SERVICE_SUFFIX, HttpScaledObject, InterceptorRoute, NamespacePorts,
     ROUTE_SERVICE_SUFFIX, RequestMetric, Route, RouteAnnotations, RouteId, RouteKind, RouteService,
 };
-use neap_units::{ObjectKey, ServiceHost};
+use neap_units::{ObjectKey, split_service_host};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::sync::{Notify, watch};
@@ -252,12 +252,13 @@ impl ClusterCache {
             })?;
             service
         } else {
+            let name_in = |host| {
+                let (name, within, _) = split_service_host(host)?;
+                (within == namespace).then_some(name)
+            };
             let name = match host.split_once('.') {
                 None => host,
-                Some((_pod, after_pod)) => {
-                    let mut named = [host, after_pod].into_iter().filter_map(ServiceHost::parse);
-                    named.find(|service| service.namespace == namespace)?.name
-                }
+                Some((_pod, after_pod)) => name_in(host).or_else(|| name_in(after_pod))?,
             };
             services.get(&ObjectKey::new(namespace, name))?
         };
