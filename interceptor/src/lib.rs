@@ -19,6 +19,8 @@ mod config;
 mod error;
 mod executor;
 mod hop_by_hop;
+#[cfg(test)]
+mod hyper_assumptions;
 mod latency;
 mod listener;
 mod load;
