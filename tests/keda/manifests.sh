@@ -60,7 +60,6 @@ YAML
 }
 
 part_manifests() {
-  can_run "keda --manifests" NEAP_MANIFESTS || return
   need_packages mariadbd:mariadb-server
   # A new route keeps its workload for one cooldown, which passes while the other manifests are tested.
   apply_manifest http-podinfo.yaml

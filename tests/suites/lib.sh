@@ -82,8 +82,8 @@ is_missing() {
   esac
 }
 
-# lacks NEED...: succeeds, and prints the reason, if this machine lacks one of them. Installs Go and micromamba first.
-lacks() {
+# lacks_any_of NEED...: succeeds, and prints the reason, if this machine lacks one of them. Installs Go and micromamba first.
+lacks_any_of() {
   local need
   for need in "$@"; do
     case $need in
@@ -99,8 +99,8 @@ lacks() {
 can_run() {
   local reason
   # Not in a subshell, because an install extends PATH.
-  lacks "${@:2}" >/dev/null || return 0
-  reason=$(lacks "${@:2}")
+  lacks_any_of "${@:2}" >/dev/null || return 0
+  reason=$(lacks_any_of "${@:2}")
   leave_out "$1" "$reason"
   return 1
 }

@@ -112,7 +112,7 @@ impl Job<'_> {
         }
         outcome.fail_if_empty(settings.is_named);
         match hash {
-            Some(hash) if outcome.failed == 0 && is_whole => {
+            Some(hash) if outcome.failed == 0 && outcome.passed > 0 && is_whole => {
                 passes::record(self.suite, hash, attempt.spent)?;
             }
             Some(_) if outcome.failed > 0 && is_whole => passes::forget(self.suite)?,

@@ -137,7 +137,7 @@ impl Suite {
         bed.into_iter().chain(self.needs.iter().map(String::as_str))
     }
 
-    /// Returns the variable with the folder of a peer: another project's program, which no test builds.
+    /// Returns the variable with the folder of a peer: another project's program or data, which no test fetches.
     pub(crate) fn peer(&self) -> Option<&str> {
         self.needs().find(|need| need.starts_with("NEAP_"))
     }
