@@ -331,7 +331,6 @@ impl Proxy {
     ) -> Result<(Box<Request<RequestBody>>, Option<OnUpgrade>), Failure> {
         let (client, is_grpc) = (forwarding.client, forwarding.is_grpc);
         let (mut head, body) = request.into_parts();
-        let version = head.version;
         let is_http1 = transport.protocol == Protocol::Http1;
         let upgrade = head.extensions.remove::<OnUpgrade>().filter(|_| is_http1);
         let protocol = upgrade.as_ref().and_then(|_| requested_upgrade(&head));
@@ -345,12 +344,13 @@ impl Proxy {
         if let Some(expectation) = &expectation
             && !is_http1
         {
-            // hyper does not report the informational responses of HTTP/2. Waiting for one would delay every upload.
+            // hyper does not report the informational responses of HTTP/2 (`hyper_assumptions::handler`). Waiting for one
+            // would delay every upload.
             expectation.allow_body();
         }
-        let body = RequestBody::new(body, version, max_pause, upload, expectation);
+        let body = RequestBody::new(body, max_pause, upload, expectation);
         if is_http1 && body.size_hint().exact().is_none() {
-            // Without this header, GET requests would lose their body.
+            // Without this header, GET requests would lose their body (`hyper_assumptions::handler`).
             let chunked = HeaderValue::from_static("chunked");
             head.headers.insert(header::TRANSFER_ENCODING, chunked);
         } else if matches!(head.method, Method::POST | Method::PUT | Method::PATCH)
@@ -373,7 +373,7 @@ impl Proxy {
         } = answer;
         observation.status = Some(response.status());
         prepare_response(response.headers_mut(), upgrade.is_some());
-        let version = std::mem::replace(response.version_mut(), Version::HTTP_11);
+        *response.version_mut() = Version::HTTP_11;
         if reserved.fallback.is_none() {
             observation.cold_start = reserved.visit.answered();
             if self.options.cold_start_header {
@@ -392,8 +392,7 @@ impl Proxy {
             reserved,
         };
         let Some(client) = upgrade else {
-            return response
-                .map(|body| ResponseBody::forwarded(body, version, deadline, in_flight));
+            return response.map(|body| ResponseBody::forwarded(body, deadline, in_flight));
         };
         let endpoint = hyper::upgrade::on(&mut *response);
         let tunnel = neap_tasks::counted(

@@ -1,10 +1,11 @@
 //! The body of a response.
+//!
+//! `hyper_assumptions::response_body` tests what this needs of hyper.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http::Version;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, Sleep};
 
@@ -21,8 +22,6 @@ pub(crate) enum BodyError {
     Endpoint(#[from] hyper::Error),
     #[error("the response was not complete in time")]
     Timeout,
-    #[error("the endpoint reset the stream")]
-    Reset,
 }
 
 /// The body of a response: a text of the interceptor, or what the endpoint sends.
@@ -31,7 +30,6 @@ pub(crate) enum ResponseBody {
     Text(Option<Bytes>),
     Forwarded {
         body: Incoming,
-        version: Version,
         deadline: Option<Pin<Box<Sleep>>>,
         /// Ends with the body.
         in_flight: InFlight,
@@ -50,13 +48,11 @@ impl ResponseBody {
 
     pub(super) fn forwarded(
         body: Incoming,
-        version: Version,
         deadline: Option<Instant>,
         in_flight: InFlight,
     ) -> Self {
         Self::Forwarded {
             body,
-            version,
             deadline: deadline.map(|deadline| Box::pin(tokio::time::sleep_until(deadline))),
             in_flight,
             insertions: None,
@@ -91,7 +87,6 @@ impl Body for ResponseBody {
             Self::Text(text) => Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
             Self::Forwarded {
                 body,
-                version,
                 deadline,
                 in_flight,
                 insertions,
@@ -106,13 +101,6 @@ impl Body for ResponseBody {
                         .poll_frame(context)
                         .map_err(BodyError::Endpoint)
                 };
-                // hyper takes a reset with the code NO_ERROR for the end of the body.
-                if matches!(frame, Poll::Ready(None))
-                    && *version == Version::HTTP_2
-                    && !body.is_end_stream()
-                {
-                    frame = Poll::Ready(Some(Err(BodyError::Reset)));
-                }
                 if let Some(stopwatch) = in_flight.stopwatch() {
                     stopwatch.on_poll(&frame, &*body);
                     if stopwatch.is_stream() {

@@ -1,4 +1,6 @@
 //! The body of a forwarded request.
+//!
+//! `hyper_assumptions::request_body` tests what this needs of hyper.
 
 use std::io;
 use std::pin::Pin;
@@ -6,7 +8,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::Version;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::time::Sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -22,7 +23,6 @@ pub(crate) struct RequestBody(Option<Box<Unsent>>);
 #[derive(Debug)]
 struct Unsent {
     body: Incoming,
-    version: Version,
     gate: Option<Gate>,
     max_pause: Option<Duration>,
     /// Runs while the endpoint waits for the client.
@@ -42,17 +42,10 @@ impl Unsent {
             return Poll::Ready(Some(Err(io::ErrorKind::TimedOut.into())));
         }
         self.pause = None;
-        match &mut frame {
-            Poll::Ready(Some(Ok(frame))) => {
-                if let Some(trailers) = frame.trailers_mut() {
-                    prepare_trailers(trailers);
-                }
-            }
-            // hyper takes a reset with the code NO_ERROR for the end of the body.
-            Poll::Ready(None) if self.version == Version::HTTP_2 && !self.body.is_end_stream() => {
-                return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into())));
-            }
-            _ => {}
+        if let Poll::Ready(Some(Ok(frame))) = &mut frame
+            && let Some(trailers) = frame.trailers_mut()
+        {
+            prepare_trailers(trailers);
         }
         frame.map_err(io::Error::other)
     }
@@ -62,7 +55,6 @@ impl RequestBody {
     /// The body fails if the client sends nothing for `max_pause`.
     pub(crate) fn new(
         body: Incoming,
-        version: Version,
         max_pause: Option<Duration>,
         upload: Option<Upload>,
         expectation: Option<Expectation>,
@@ -70,7 +62,6 @@ impl RequestBody {
         Self((!body.is_end_stream()).then(|| {
             Box::new(Unsent {
                 body,
-                version,
                 max_pause,
                 pause: None,
                 gate: expectation.map(Expectation::into_gate),
