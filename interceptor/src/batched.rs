@@ -49,19 +49,15 @@ fn on_out_of_work() {
 #[derive(Debug, Default)]
 pub(crate) struct Batching {
     is_allowed: AtomicBool,
-    /// hyper remembers even an upgrade that was declined, and then ends the connection without waiting for a write.
-    had_upgrade: AtomicBool,
 }
 
 impl Batching {
-    /// Allows batches for a request of HTTP/1 without a body, unless the connection was ever asked for an upgrade.
+    /// Allows batches for a request of HTTP/1 that has no body and asks for no other protocol.
     pub(crate) fn on_request(&self, request: &Request<impl Body>) {
-        if request.headers().contains_key(header::UPGRADE) || request.method() == Method::CONNECT {
-            self.had_upgrade.store(true, Ordering::Relaxed);
-        }
         let is_allowed = request.version() <= Version::HTTP_11
             && request.body().is_end_stream()
-            && !self.had_upgrade.load(Ordering::Relaxed);
+            && !request.headers().contains_key(header::UPGRADE)
+            && request.method() != Method::CONNECT;
         self.is_allowed.store(is_allowed, Ordering::Relaxed);
     }
 

@@ -46,14 +46,15 @@ fn each_small_write_is_delayed_once() {
 }
 
 #[test]
-fn a_body_suspends_batches_and_an_upgrade_ends_them() {
+fn a_body_or_an_upgrade_suspends_batches() {
     let mut stream = stream();
     for (request, body, is_batched) in [
         (Request::post("/"), "body", false),
         (Request::get("/").version(Version::HTTP_2), "", false),
         (Request::get("/"), "", true),
         (Request::get("/").header("upgrade", "h2c"), "", false),
-        (Request::get("/"), "", false),
+        (Request::connect("web:80"), "", false),
+        (Request::get("/"), "", true),
     ] {
         let request = request.body(body.to_owned()).unwrap();
         stream.batching.on_request(&request);
