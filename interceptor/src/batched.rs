@@ -3,8 +3,16 @@
 //! A connection yields after it reads and before it writes. A busy thread then reads from all of its connections, handles
 //! all messages, and writes to all connections. That takes less CPU time than alternating between the kernel's code and its own.
 //!
+//! ```text
+//! poll_write   yields
+//! poll_write   writes to the socket
+//! poll_read    reads from the socket, holds the bytes back, and yields
+//! poll_read    returns those bytes
+//! ```
+//!
 //! To hyper and tokio, a yield looks like an empty or full socket. They may then use the other direction, fail there, and drop
 //! what was delayed. So only exchanges in which the two sides strictly take turns are batched: see [`Batching`].
+//! `hyper_assumptions::batched` tests what this needs of hyper.
 
 use std::cell::Cell;
 use std::io::{self, IoSlice};
@@ -13,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use http::{Method, Request, Version, header};
 use hyper::body::Body;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -45,7 +53,14 @@ fn on_out_of_work() {
     WAS_BUSY.set(READS.take() >= BUSY_READS);
 }
 
+/// Whether this thread is under load, or was until it last ran out of work.
+fn is_thread_busy() -> bool {
+    WAS_BUSY.get() || READS.get() >= BUSY_READS
+}
+
 /// Says whether the current request of a connection may be batched.
+///
+/// hyper owns the [`Batched`] stream, which sees only bytes. So the code that sees the requests shares this switch with it.
 #[derive(Debug, Default)]
 pub(crate) struct Batching {
     is_allowed: AtomicBool,
@@ -63,8 +78,9 @@ impl Batching {
 
     /// Whether a read or write of this length joins a batch.
     fn applies_to(&self, length: usize) -> bool {
-        let is_busy = WAS_BUSY.get() || READS.get() >= BUSY_READS;
-        is_busy && (1..=MAX_BYTES).contains(&length) && self.is_allowed.load(Ordering::Relaxed)
+        is_thread_busy()
+            && (1..=MAX_BYTES).contains(&length)
+            && self.is_allowed.load(Ordering::Relaxed)
     }
 }
 
@@ -73,14 +89,14 @@ impl Batching {
 pub(crate) struct Batched<S> {
     stream: S,
     batching: Arc<Batching>,
-    /// hyper tries to read whenever it is polled, so each yield causes reads that find nothing.
-    reads: WhenWoken,
-    /// Read from the stream, and not yet returned.
-    received: Bytes,
-    /// Whether the next write has had its delay.
-    may_write: bool,
+    /// Skips reads until the socket has data. hyper tries to read whenever it is polled, so also after each yield.
+    when_readable: WhenWoken,
+    /// Bytes that were read before a yield. The next read returns them.
+    held_back: Bytes,
+    /// Whether the current write has already yielded.
+    write_has_yielded: bool,
     /// Whether a complete write came last. Other reads are not delayed: hyper has to see stray bytes on an idle connection.
-    expects_reply: bool,
+    is_peers_turn: bool,
 }
 
 impl<S> Batched<S> {
@@ -88,10 +104,10 @@ impl<S> Batched<S> {
         Self {
             stream,
             batching,
-            reads: WhenWoken::default(),
-            received: Bytes::new(),
-            may_write: false,
-            expects_reply: false,
+            when_readable: WhenWoken::default(),
+            held_back: Bytes::new(),
+            write_has_yielded: false,
+            is_peers_turn: false,
         }
     }
 }
@@ -104,27 +120,28 @@ pub(crate) fn yield_turn<T>(context: &Context<'_>) -> Poll<T> {
 
 impl<S: AsyncRead + Unpin> AsyncRead for Batched<S> {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.received.has_remaining() {
-            let length = self.received.len().min(buffer.remaining());
-            buffer.put_slice(&self.received.split_to(length));
+        let this = self.get_mut();
+        if !this.held_back.is_empty() {
+            let length = this.held_back.len().min(buffer.remaining());
+            buffer.put_slice(&this.held_back.split_to(length));
             return Poll::Ready(Ok(()));
         }
         let start = buffer.filled().len();
-        let Self { stream, reads, .. } = &mut *self;
-        ready!(reads.poll(context, |context| {
-            Pin::new(stream).poll_read(context, buffer)
+        ready!(this.when_readable.poll(context, |context| {
+            Pin::new(&mut this.stream).poll_read(context, buffer)
         }))?;
         let read = &buffer.filled()[start..];
         READS.set(READS.get().saturating_add(1));
-        let is_reply = std::mem::take(&mut self.expects_reply);
-        if !is_reply || !self.batching.applies_to(read.len()) {
+        let was_peers_turn = std::mem::take(&mut this.is_peers_turn);
+        if !was_peers_turn || !this.batching.applies_to(read.len()) {
             return Poll::Ready(Ok(()));
         }
-        self.received = Bytes::copy_from_slice(read);
+        // A pending read must leave the buffer as it was.
+        this.held_back = Bytes::copy_from_slice(read);
         buffer.set_filled(start);
         yield_turn(context)
     }
@@ -136,18 +153,18 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Batched<S> {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.expects_reply = false;
-        if !self.may_write && self.batching.applies_to(buffer.len()) {
-            self.may_write = true;
+        self.is_peers_turn = false;
+        if !self.write_has_yielded && self.batching.applies_to(buffer.len()) {
+            self.write_has_yielded = true;
             return yield_turn(context);
         }
         let written = ready!(Pin::new(&mut self.stream).poll_write(context, buffer))?;
-        self.may_write = false;
-        self.expects_reply = written == buffer.len();
+        self.write_has_yielded = false;
+        self.is_peers_turn = written == buffer.len();
         Poll::Ready(Ok(written))
     }
 
-    /// Only HTTP/2 writes this way.
+    /// Never delayed. Only HTTP/2 writes this way, because HTTP/1 has `writev(false)`.
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

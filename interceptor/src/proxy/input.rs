@@ -1,4 +1,10 @@
 //! Hands a client's bytes to hyper, with escapes for those of a request target that it would refuse.
+//!
+//! The [`Scanner`](super::scanner::Scanner), which [`Activity`] holds, decides how many bytes each of hyper's reads gets.
+//! Usually that is all of them, and nothing is copied. Otherwise the rest waits here. `GET /a>b HTTP/1.1` takes three reads:
+//! `GET /a`, `%3E` and `b HTTP/1.1`.
+//!
+//! `hyper_assumptions::input` tests what this needs of hyper.
 
 use std::io;
 use std::pin::Pin;
@@ -13,14 +19,14 @@ use super::escaping::escape;
 /// How a connection in HTTP/2 begins.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The connection of a client.
+/// The connection of a client. Writes pass unchanged.
 #[derive(Debug)]
 pub(super) struct Input<S> {
     stream: S,
     activity: Activity,
-    /// The part of an escape that has not been returned yet.
+    /// The part of an escape that did not fit into hyper's buffer. It comes before `unscanned`.
     escape: Bytes,
-    /// The rest of the last read from the stream.
+    /// Bytes from the stream that the scanner has not let pass yet.
     unscanned: Bytes,
     is_version_known: bool,
 }
@@ -38,14 +44,15 @@ impl<S> Input<S> {
 }
 
 impl<S: AsyncRead + Unpin> Input<S> {
-    /// Buffers the first bytes until it is known whether they are the preface. hyper rejects a preface that spans two reads.
+    /// Collects the first bytes in `unscanned` until it is known whether they are the preface. hyper rejects a preface that
+    /// spans two reads. `scratch` only lends its free space.
     fn poll_version(
         &mut self,
         context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
+        scratch: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         while self.unscanned.len() < PREFACE.len() && PREFACE.starts_with(&self.unscanned) {
-            let mut read = buffer.take(buffer.remaining());
+            let mut read = scratch.take(scratch.remaining());
             ready!(Pin::new(&mut self.stream).poll_read(context, &mut read))?;
             if read.filled().is_empty() {
                 break;
@@ -58,6 +65,47 @@ impl<S: AsyncRead + Unpin> Input<S> {
         self.is_version_known = true;
         Poll::Ready(Ok(()))
     }
+
+    /// Reads straight into hyper's buffer, and takes back what the scanner does not let pass.
+    fn poll_stream(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let start = buffer.filled().len();
+        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+        let read = &buffer.filled()[start..];
+        if read.is_empty() {
+            return Poll::Ready(Ok(()));
+        }
+        let passed = self.activity.on_input(read);
+        if passed < read.len() {
+            self.unscanned = Bytes::copy_from_slice(&read[passed..]);
+            buffer.set_filled(start + passed);
+        }
+        if passed == 0 {
+            self.escape_next_byte(buffer);
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn pass_unscanned(&mut self, buffer: &mut ReadBuf<'_>) {
+        let fitting = self.unscanned.len().min(buffer.remaining());
+        match self.activity.on_input(&self.unscanned[..fitting]) {
+            0 => self.escape_next_byte(buffer),
+            passed => buffer.put_slice(&self.unscanned.split_to(passed)),
+        }
+    }
+
+    fn escape_next_byte(&mut self, buffer: &mut ReadBuf<'_>) {
+        self.escape = Bytes::copy_from_slice(&escape(self.unscanned.get_u8()));
+        self.pass_escape(buffer);
+    }
+
+    fn pass_escape(&mut self, buffer: &mut ReadBuf<'_>) {
+        let fitting = self.escape.len().min(buffer.remaining());
+        buffer.put_slice(&self.escape.split_to(fitting));
+    }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Input<S> {
@@ -67,36 +115,19 @@ impl<S: AsyncRead + Unpin> AsyncRead for Input<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.escape.is_empty() && buffer.remaining() > 0 {
-            if !this.is_version_known {
-                ready!(this.poll_version(context, buffer))?;
-            }
-            let length;
-            if this.unscanned.is_empty() {
-                let start = buffer.filled().len();
-                ready!(Pin::new(&mut this.stream).poll_read(context, buffer))?;
-                let read = &buffer.filled()[start..];
-                length = if read.is_empty() {
-                    0
-                } else {
-                    this.activity.on_input(read)
-                };
-                if length == read.len() {
-                    return Poll::Ready(Ok(()));
-                }
-                this.unscanned = Bytes::copy_from_slice(&read[length..]);
-                buffer.set_filled(start + length);
-            } else {
-                let fitting = this.unscanned.len().min(buffer.remaining());
-                length = this.activity.on_input(&this.unscanned[..fitting]);
-                buffer.put_slice(&this.unscanned.split_to(length));
-            }
-            if length == 0 {
-                this.escape = Bytes::copy_from_slice(&escape(this.unscanned.get_u8()));
-            }
+        if buffer.remaining() == 0 {
+            return Poll::Ready(Ok(()));
         }
-        let fitting = this.escape.len().min(buffer.remaining());
-        buffer.put_slice(&this.escape.split_to(fitting));
+        if !this.is_version_known {
+            ready!(this.poll_version(context, buffer))?;
+        }
+        if !this.escape.is_empty() {
+            this.pass_escape(buffer);
+        } else if !this.unscanned.is_empty() {
+            this.pass_unscanned(buffer);
+        } else {
+            ready!(this.poll_stream(context, buffer))?;
+        }
         Poll::Ready(Ok(()))
     }
 }
