@@ -1,6 +1,6 @@
 //! Starts the tasks of hyper.
 
-/// Runs the streams of HTTP/2 so that their panics are counted.
+/// Runs the streams of HTTP/2 so that their panics are counted. hyper-util's `TokioExecutor` would bypass `neap-tasks`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Executor;
 

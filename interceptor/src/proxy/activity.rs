@@ -1,4 +1,6 @@
 //! What a client's connection is doing, according to hyper.
+//!
+//! `hyper_assumptions::activity` tests what this needs of hyper.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -87,7 +87,8 @@ impl Client {
 
     /// Completes when the client has closed the connection.
     ///
-    /// The HTTP server notices that only while it reads, and it does not read the body of a request that waits.
+    /// The HTTP server notices that only while it reads, and it does not read the body of a request that waits
+    /// (`hyper_assumptions::client`).
     pub(super) async fn closed(&self) {
         // No event reports urgent data, so this waits only for the end of the connection.
         match self.connection.stream.ready(Interest::PRIORITY).await {

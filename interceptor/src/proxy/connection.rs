@@ -68,7 +68,8 @@ impl Shared {
         if response.status() == StatusCode::SWITCHING_PROTOCOLS {
             return self.activity.on_other_protocol();
         }
-        // hyper closes the connection if the rest of the body is not read. The client must not count on it.
+        // hyper closes the connection if the rest of the body is not read (`hyper_assumptions::connection`). The client
+        // must not count on it.
         if self.activity.is_mid_request() {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(header::CONNECTION, close);

@@ -1,4 +1,6 @@
 //! Percent escapes in request targets. As through Go's reverse proxy, a pod gets a valid path, and the query as it was sent.
+//!
+//! `hyper_assumptions::escaping` tests what this needs of hyper.
 
 use http::uri::PathAndQuery;
 use http::{Request, Uri};

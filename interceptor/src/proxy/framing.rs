@@ -1,4 +1,6 @@
 //! The headers that say where a body ends. hyper accepts more forms of them than the next recipient may.
+//!
+//! `hyper_assumptions::framing` tests what this needs of hyper.
 
 use http::header::{CONTENT_LENGTH, HeaderMap, HeaderValue, TRANSFER_ENCODING};
 

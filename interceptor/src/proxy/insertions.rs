@@ -2,6 +2,8 @@
 //!
 //! Informational responses, such as `103 Early Hints`, are written after hyper has flushed its output. Trailers, which hyper
 //! sends only if both sides have announced them, are written before the empty line with which it ends the body.
+//!
+//! `hyper_assumptions::insertions` tests what this needs of hyper.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

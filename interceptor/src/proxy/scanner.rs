@@ -3,6 +3,8 @@
 //! Only hyper decides where a message ends. The scanner cuts the input wherever one could end, and then lets a single byte
 //! pass. hyper reads ahead only into an empty buffer. So when it turns to the next head, it holds at most the first letter of
 //! the method, and the target is still to come. If hyper ever behaves otherwise, the scanner stops and changes nothing more.
+//!
+//! `hyper_assumptions::scanner` tests what this needs of hyper.
 
 use super::escaping::{ESCAPE_LENGTH, is_ordinary, is_refused};
 use super::settings::MAX_HEADER_BYTES;

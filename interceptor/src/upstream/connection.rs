@@ -105,7 +105,8 @@ impl Connection {
             Sender::Http2(sender, _) => Box::new(sender.try_send_request(*request).await?),
         };
         self.reuse.on_response(response.headers(), Instant::now());
-        // hyper would send the next request in HTTP/1.0 too, which cannot carry a body of unknown length.
+        // hyper would send the next request in HTTP/1.0 too, which cannot carry a body of unknown length
+        // (`hyper_assumptions::connection`).
         let is_reusable = response.version() != Version::HTTP_10;
         Ok(Sent {
             response,

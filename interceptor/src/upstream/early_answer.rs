@@ -1,6 +1,8 @@
 //! Keeps the answer of a pod that closes its connection during an upload.
 //!
 //! hyper gives up at the first failed write, although the answer may wait in the socket.
+//!
+//! `hyper_assumptions::early_answer` tests what this needs of hyper.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;

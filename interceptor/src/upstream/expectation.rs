@@ -1,6 +1,8 @@
 //! Lets the pod decide on `Expect: 100-continue`.
 //!
 //! hyper sends `100 Continue` to the client when the body is first read. So that read waits for the pod.
+//!
+//! `hyper_assumptions::expectation` tests what this needs of hyper.
 
 use std::pin::Pin;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! Sends HTTP/1 pods a query that hyper cannot write, such as `q=price>10`.
+//!
+//! `hyper_assumptions::raw_query` tests what this needs of hyper.
 
 use std::io;
 use std::pin::Pin;
