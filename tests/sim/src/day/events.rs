@@ -352,6 +352,8 @@ impl Day {
             *at = self.environment.now;
         }
         self.undo_edits();
+        // The labels of a deleted member have waited for its return.
+        self.undo_edits();
     }
 
     /// Lets the Redis of a worker run again. While its trigger fails, its group may stay awake.

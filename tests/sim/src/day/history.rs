@@ -60,6 +60,8 @@ pub(super) struct WorkloadHistory {
     /// Since when it has replicas but no ready pod, without the time in which Neap has stopped what it needs.
     pub(super) unready_since: Option<Time>,
     pub(super) ready_since: Option<Time>,
+    /// Since when it is awaited at zero beside a running front end.
+    unstarted_since: Option<Time>,
     /// Whether requests may pass without it.
     pub(super) may_be_late: bool,
     /// Whether they must.
@@ -262,7 +264,15 @@ impl Judge {
         let calm_since = self.calm_since.unwrap_or(now);
         let is_seen = |since: Time| now >= since.max(calm_since) + NOTICE_TIME;
         let is_in_group = environment.groups_of(id).next().is_some();
+        let mut groups = environment.groups_of(id);
+        let is_wanted = groups.any(|group| environment.front(group).replicas > 0);
         let history = &mut self.workloads[id];
+        // The timeout also ends the wait for a member that no leader could start. In a calm time, that one is stranded.
+        let is_unstarted = is_wanted && history.is_awaited && workload.replicas == 0;
+        let since = is_unstarted.then(|| history.unstarted_since.unwrap_or(now));
+        history.unstarted_since = since;
+        history.may_be_late |=
+            since.is_some_and(|since| now + 2 * NOTICE_TIME >= since + environment.timeout);
         history.is_switch_known |= is_seen(history.switched_at);
         history.lacks_record &= !(is_in_group && workload.exists && is_seen(history.edited_at));
         if !is_in_group && (workload.autoscaler.is_scaled_object() || history.lacks_record) {

@@ -150,6 +150,13 @@ impl Judge {
             if !is_seen(history.edited_at.max(self.workloads[id].edited_at)) {
                 continue;
             }
+            // A group whose last member is deleted is not in effect, so its front end has only its own cooldown.
+            let is_member = |other: WorkloadId| {
+                environment.workloads[other].exists && !environment.is_front(other)
+            };
+            if !environment.workloads_of(group).any(is_member) {
+                continue;
+            }
             if is_seen(history.needed_since) && now + NOTICE_TIME < history.needed_until {
                 let reason = &history.reason;
                 let violation =
