@@ -138,12 +138,13 @@ spec:
     {{- with .Values.coordinator.tolerations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-  {{- $toleratesAll := false }}
+  {{- $keysOfLostNode := list "" "node.kubernetes.io/not-ready" "node.kubernetes.io/unreachable" }}
+  {{- $toleratesLostNode := false }}
   {{- range .Values.coordinator.tolerations }}
-  {{- $toleratesAll = or $toleratesAll (not .key) }}
+  {{- $toleratesLostNode = or $toleratesLostNode (and (has (.key | default "") $keysOfLostNode) (ne (.effect | default "") "NoExecute")) }}
   {{- end }}
   {{- /* The next pod could then be put on the lost node. Otherwise this is left out, because Autopilot demands more CPU for it. */}}
-  {{- if $toleratesAll }}
+  {{- if $toleratesLostNode }}
   affinity:
     podAntiAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:

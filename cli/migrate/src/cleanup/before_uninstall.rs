@@ -149,12 +149,7 @@ impl Cleanup<'_> {
         self.release.stop(false).await?;
         writeln!(out, "{stopped}")?;
         await_no_coordinator(self.client, Some(&self.release.namespace), STOP_TIMEOUT).await?;
-        Box::pin(self.clean(out)).await?;
-        // The hook's node may still be lost before the Job knows of its end.
-        match self.options.hook {
-            Some(_) => Ok(()),
-            None => self.release.forget_stop().await,
-        }
+        Box::pin(self.clean(out)).await
     }
 
     /// Sends each write as a dry run, and decides which namespaces are skipped.

@@ -113,7 +113,7 @@ fn coordinators(server: &ApiServer) -> Vec<Value> {
     let writes = writes(server).into_iter();
     let writes = writes.filter(|sent| sent.path.starts_with(COORDINATOR));
     writes
-        .filter_map(|sent| sent.body["spec"].get("replicas").cloned())
+        .map(|sent| sent.body["spec"]["replicas"].clone())
         .collect()
 }
 

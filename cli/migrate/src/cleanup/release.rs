@@ -71,19 +71,11 @@ impl Release {
     pub(super) async fn stop(&mut self, dry_run: bool) -> Result<(), CliError> {
         // A write without an answer may have been applied.
         self.is_stopped |= !dry_run;
-        self.apply(json!({"replicas": 0}), dry_run).await
-    }
-
-    /// Gives up the ownership of the replicas, with which a server-side apply of the chart would conflict. They stay at zero.
-    pub(super) async fn forget_stop(&self) -> Result<(), CliError> {
-        self.apply(json!({}), false).await
-    }
-
-    /// A Scale omits zero replicas, so only an apply records a field manager for them.
-    async fn apply(&self, spec: Value, dry_run: bool) -> Result<(), CliError> {
+        // A Scale omits zero replicas, so only an apply records a field manager for them.
         let mut params = PatchParams::apply(&format!("{STOPPED_FROM}{}", self.replicas)).force();
         params.dry_run = dry_run;
-        let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": spec});
+        let scale =
+            json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": {"replicas": 0}});
         self.scale(&Patch::Apply(scale), &params).await
     }
 

@@ -1,7 +1,7 @@
 //! Extraction of one number from a response in JSON, YAML, XML or the Prometheus text format.
 
 use neap_connect::json::{MAX_VALUES, parse_json};
-use neap_exposition::{NAME_LABEL, ParsedSample};
+use neap_exposition::{Fault, NAME_LABEL, ParsedSample};
 use neap_units::Quantity;
 use serde_json::Value;
 
@@ -191,7 +191,9 @@ fn prometheus(text: &str, location: &str) -> Result<f64, String> {
             "valueLocation {location:?} must be the name of a sample, or name{{label=\"value\"}}"
         )
     };
-    let selector = ParsedSample::of_selector(location.trim()).ok_or_else(invalid)?;
+    // As in PromQL, a selector may span lines.
+    let one_line = location.replace(['\n', '\r'], " ");
+    let selector = ParsedSample::of_selector(one_line.trim()).ok_or_else(invalid)?;
     let (names, wanted): (Vec<_>, Vec<_>) = selector
         .labels()
         .partition(|(label, _)| *label == NAME_LABEL);
@@ -202,8 +204,8 @@ fn prometheus(text: &str, location: &str) -> Result<f64, String> {
     let mut sample = ParsedSample::default();
     for line in text.lines() {
         let parsed = sample.parse_as_written(line.trim());
-        // A comment has no name. A fault in another metric does not hide this one.
-        if sample.name() != name {
+        // A comment has no name. A fault in another metric does not hide this one, even if its name begins alike.
+        if sample.name() != name || matches!(parsed, Err(Fault::Name)) {
             continue;
         }
         parsed.map_err(|fault| format!("a line of {name:?} {fault}"))?;
@@ -339,11 +341,12 @@ mod tests {
     #[test]
     fn a_name_and_labels_locate_a_prometheus_sample() {
         let body = b"# HELP backlog Waiting.\n# TYPE backlog gauge\nbacklog{queue=\"a\",kind=\"x, \\\"y\\\" }\"} 7 1700000000000\r\n\
-                     backlog{queue=\"b\"} 1.5e1\nup 1\nbare NaN\nnot.valid 1\n\
+                     backlog{queue=\"b\"} 1.5e1\nup.time 9\nup 1\nbare NaN\nnot.valid 1\n\
                      jobs{pod=\"it's\",le=\"1\",x=\"\"} 3\n{\"a.b\"} 4\nbad many\nbad 1\n";
         for (location, value) in [
             ("up", 1.0),
             ("backlog", 7.0),
+            ("backlog{\n  queue=\"b\"\n}\n", 15.0),
             (r#"jobs{x="", pod='it\'s', le="1"}"#, 3.0),
             (r#"{"a.b"}"#, 4.0),
             ("{__name__='backlog', queue='b'}", 15.0),
