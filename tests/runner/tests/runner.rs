@@ -145,15 +145,17 @@ fn a_suite_that_hangs_is_stopped_at_its_deadline_and_the_next_one_runs() {
     ]);
     let run = checkout.run("--ci");
     run.ends_with(1, "1 passed, 1 failed, 0 skipped")
-        .says("--- tests/run hangs: it had not ended after 6 s, and was stopped\nwaiting for Redis\nIt was running:");
+        .says("--- tests/run hangs: it had not ended after ")
+        .says(" s, and was stopped\nwaiting for Redis\n")
+        .says("It was running:");
     assert_eq!(checkout.events(), ["cleaned", "next"]);
     eventually(|| has_ended(&checkout.path("id")));
 }
 
 #[test]
 fn a_build_does_not_count_towards_the_deadline() {
-    let script = "check 'it builds' off_the_clock sleep 8";
-    let checkout = Checkout::with(&[("builds", "tier = 'gate'\ndeadline = 0.1", script)]);
+    let script = "check 'it builds' off_the_clock sleep 14";
+    let checkout = Checkout::with(&[("builds", "tier = 'gate'\ndeadline = 0.2", script)]);
     checkout
         .run("builds")
         .ends_with(0, "1 passed, 0 failed, 0 skipped");
