@@ -22,7 +22,7 @@ const BED_DEADLINE: Duration = Duration::from_mins(10);
 
 pub(crate) struct Job<'a> {
     pub(crate) suite: &'a Suite,
-    /// They follow the command of the table.
+    /// The user's extra arguments, which are appended to the suite's command.
     pub(crate) arguments: Vec<String>,
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct Job<'a> {
 pub(crate) struct Settings<'a> {
     folder: &'a Path,
     variables: Vec<(&'static str, String)>,
-    /// Only the skips that the table allows are no failure.
+    /// A skip is a failure, unless the table allows it.
     is_strict: bool,
     /// A suite that cannot run is a failure, because the user has asked for it.
     is_named: bool,
@@ -55,7 +55,7 @@ impl<'a> Settings<'a> {
         }
     }
 
-    /// Returns the log of the job at this place of the run.
+    /// Returns the path of a job's log. `place` is the job's index in the run.
     pub(crate) fn log(&self, place: usize, job: &Job<'_>) -> PathBuf {
         let name = job.suite.name.replace(" --", "-");
         self.folder.join(format!("{place}-{name}.log"))
@@ -79,7 +79,7 @@ impl Job<'_> {
         words.map(String::as_str).collect::<Vec<_>>().join(" ")
     }
 
-    /// Runs the suite on `bed`, or on a new one that it leaves there. With `is_live`, the output is shown as it comes.
+    /// Runs the suite on `bed`. If that is `None`, it starts a bed and stores it there. `is_live` streams the output.
     pub(crate) fn run(
         &self,
         settings: &Settings<'_>,

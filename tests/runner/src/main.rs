@@ -67,7 +67,7 @@ fn run_suites(run: &Run<'_>, table: &Table) -> Result<bool> {
     }
     let has_passed = summary::print_result(&outcomes, &folder);
     if has_passed {
-        // A folder that stays is no reason to fail a run whose last line is printed already.
+        // The closing line is already printed, so a failed removal must not change the result.
         drop(fs::remove_dir_all(&folder));
     }
     Ok(has_passed)

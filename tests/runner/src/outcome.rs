@@ -1,4 +1,4 @@
-//! The result of a suite, from the lines that `tests/README.md` asks of it, and those of cargo-nextest.
+//! Parses a suite's log: the result lines that `tests/README.md` describes, and the output of cargo-nextest.
 
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -40,7 +40,7 @@ pub(crate) struct Failure {
 }
 
 impl Outcome {
-    /// Returns that of a suite which the runner could not run to its end.
+    /// Returns a failed outcome for an error of the runner itself.
     pub(crate) fn of_error(name: String, error: &str) -> Self {
         let mut outcome = Self {
             name,

@@ -1,4 +1,4 @@
-//! The record of the suites that have passed, and with which content of their paths.
+//! Records which suites have passed, each with a hash of its paths at that time.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Write};
@@ -24,7 +24,7 @@ struct Pass {
     seconds: u64,
 }
 
-/// An unpacked archive has none, and so no hashes.
+/// Returns whether this is a Git checkout. Without one, as in an unpacked archive, no hash can be computed.
 pub(crate) fn has_checkout() -> bool {
     Path::new(".git").exists()
 }
@@ -57,7 +57,7 @@ pub(crate) fn record(suite: &Suite, hash: String, time: Duration) -> Result<()> 
     write(passes)
 }
 
-/// Makes a suite stale that has failed, whatever has caused that.
+/// Removes the recorded pass of a suite that has failed, so that it is stale again.
 pub(crate) fn forget(suite: &Suite) -> Result<()> {
     let mut passes = read()?;
     match passes.remove(&suite.name) {

@@ -26,7 +26,7 @@ pub(crate) enum Scope {
 pub(crate) struct Run<'a> {
     pub(crate) scope: Scope,
     pub(crate) is_ci: bool,
-    /// A part of the names of the only Rust tests that are to run.
+    /// Only the Rust tests whose names contain this word run.
     pub(crate) test: Option<&'a str>,
     pub(crate) jobs: Vec<Job<'a>>,
 }

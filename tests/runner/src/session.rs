@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 pub(crate) struct Log {
     pub(crate) path: PathBuf,
     writer: File,
-    /// Stands after what was shown.
+    /// Its offset is the end of the output that has been printed.
     reader: File,
 }
 
@@ -103,7 +103,7 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        // This closes the input first.
+        // `wait` first closes the child's stdin, which makes `tests/runner/session` stop the command.
         drop(self.child.wait());
     }
 }

@@ -55,7 +55,7 @@ tests/run --all also adds the long suites. tests/run --list describes each."
     );
 }
 
-/// Names the stale suites. Returns that as a failure if they cannot be found, as with a path that has no files.
+/// Prints the stale suites. Returns a failure if they cannot be determined, for example because a path matches no file.
 pub(crate) fn print_stale(table: &Table) -> Option<Outcome> {
     println!("\n=== stale");
     if !passes::has_checkout() {
