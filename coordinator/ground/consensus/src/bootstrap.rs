@@ -90,10 +90,11 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
     let leaving = &peer.bootstrap.leaving;
     let is_first = members.first().is_some_and(|(name, _)| *name == peer.name);
     let patience = peer.bootstrap.form_without_minority_after;
-    // Start of the time after which the answers of a minority are no longer required.
-    let mut waiting_since = Instant::now();
-    // When a leaving member last answered that it is in a cluster.
-    let mut leaving_in_cluster_at: Option<Instant> = None;
+    // The time since another member last answered that it is in a cluster.
+    let mut waited = Duration::ZERO;
+    // The same for the leaving members, if one has ever answered that.
+    let mut waited_for_leaving: Option<Duration> = None;
+    let mut round_ended = Instant::now();
     // Since when enough members have answered that they are in no cluster.
     let mut empty_since: Option<Instant> = None;
     let mut logged_cluster = String::new();
@@ -105,6 +106,11 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
                 .identify(address, peer.name.clone(), node.lease_length())
         });
         let answers = futures::future::join_all(requests).await;
+        // Any time beyond the delay and the timeout is a pause of this process, not silence of the others.
+        let round = round_ended.elapsed();
+        let round = round.min(RETRY_INTERVAL + node.lease_length());
+        waited += round;
+        waited_for_leaving = waited_for_leaving.map(|time| time + round);
         let mut without_cluster = 0;
         let mut cluster_exists = false;
         let mut silent = Vec::new();
@@ -117,7 +123,7 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
                 Ok(answer) => {
                     cluster_exists = true;
                     if !is_expected {
-                        leaving_in_cluster_at = Some(Instant::now());
+                        waited_for_leaving = Some(Duration::ZERO);
                     }
                     if let Some(identity) = request_identity(node, peer, address).await {
                         tracing::info!(
@@ -150,12 +156,12 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
         // A member of a cluster has that cluster's state, even while the cluster has no leader. A second cluster would
         // decide without that state. So if that member does not answer in the next round, it gets the full time again.
         if cluster_exists {
-            waiting_since = Instant::now();
+            waited = Duration::ZERO;
             empty_since = None;
         } else {
             let all_answered = without_cluster == expected.len()
-                && leaving_in_cluster_at.is_none_or(|at| at.elapsed() > patience);
-            let waited = waiting_since.elapsed() >= patience;
+                && waited_for_leaving.is_none_or(|time| time > patience);
+            let has_waited = waited >= patience;
             let majority_answered = 2 * (without_cluster + 1) > expected.len() + 1;
             let forming = *node.forming.lock();
             let enough_answered =
@@ -164,7 +170,7 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
             let is_due = empty_since.is_some_and(|at| at.elapsed() >= node.config.form_after);
             let forms_cluster = match forming {
                 Forming::WithMajority | Forming::WithAll => {
-                    is_first && is_due && (all_answered || waited)
+                    is_first && is_due && (all_answered || has_waited)
                 }
                 Forming::Reserved => false,
                 Forming::Now => true,
@@ -178,6 +184,7 @@ async fn find_cluster(node: &Arc<Node>, cluster_seed: u64) -> Identity {
                 return new_cluster;
             }
         }
+        round_ended = Instant::now();
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

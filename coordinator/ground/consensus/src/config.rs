@@ -165,7 +165,7 @@ pub struct Bootstrap {
     pub leaving: Vec<(String, String)>,
     /// How long the first member waits for the answers of all expected members. After that, the
     /// answers of a majority are enough. The time starts again whenever a member answers that it is
-    /// in a cluster.
+    /// in a cluster. A pause of this process counts as one round of requests.
     pub form_without_minority_after: Duration,
 }
 

@@ -489,7 +489,7 @@ async fn members_that_lost_their_disks_form_no_cluster_next_to_a_survivor() {
     };
     let lost = [0, 3 - survivor];
     let before = cluster.member(survivor).status().cluster;
-    cluster.form_without_minority_after = Duration::from_secs(2);
+    cluster.form_without_minority_after = Duration::from_secs(3);
     for replica in lost {
         cluster.close(replica).await;
         std::fs::remove_dir_all(&cluster.replicas[replica].dir).unwrap();
@@ -497,7 +497,7 @@ async fn members_that_lost_their_disks_form_no_cluster_next_to_a_survivor() {
     for replica in lost {
         cluster.open(replica).await;
     }
-    tokio::time::sleep(cluster.form_without_minority_after * 3).await;
+    tokio::time::sleep(cluster.form_without_minority_after * 2).await;
     for replica in lost {
         let status = cluster.member(replica).status();
         assert_eq!(
@@ -533,6 +533,26 @@ async fn members_that_lost_their_disks_form_no_cluster_next_to_a_survivor() {
         assert!(status.is_voter, "{replica}");
     }
     assert_eq!(cluster.wait_equal().await, [1]);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_pause_of_the_first_member_does_not_count_as_the_silence_of_a_survivor() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.form_without_minority_after = Duration::from_secs(6);
+    for replica in 0..3 {
+        cluster.close(replica).await;
+    }
+    for replica in [1, 0] {
+        std::fs::remove_dir_all(&cluster.replicas[replica].dir).unwrap();
+        cluster.open(replica).await;
+    }
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    // The runtime has one thread, so this pauses its members.
+    std::thread::sleep(cluster.form_without_minority_after);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(cluster.member(0).status().role, Role::Joining);
+    cluster.wait_voters(2).await;
     cluster.shutdown().await;
 }
 
