@@ -80,17 +80,17 @@ pub(super) async fn run(
     interrupted: impl Future<Output = ()>,
     out: &mut dyn Write,
 ) -> Result<(), CliError> {
-    let (mut writes, mut ready_by, mut end_by) = (Writes::new(options.dry_run), None, None);
-    let mut is_spare = false;
-    if let Some(name) = options.hook {
-        let Some(job) = hook::progress_of_uninstall(client, namespace, name).await? else {
-            let note = "Nothing was changed, because Argo CD runs this hook also for a deletion that keeps Neap. Run neap cleanup --before-uninstall yourself.";
-            return Ok(writeln!(out, "{note}")?);
-        };
+    let job = match options.hook {
+        Some(name) => hook::progress_of_uninstall(client, namespace, name).await?,
+        None => None,
+    };
+    if options.hook.is_some() && job.is_none() {
+        let note = "Nothing was changed, because Argo CD runs this hook also for a deletion that keeps Neap. Run neap cleanup --before-uninstall yourself.";
+        return Ok(writeln!(out, "{note}")?);
+    }
+    let mut writes = Writes::new(options.dry_run);
+    if job.is_some() {
         writes.time_limit = STEP_OF_HOOK;
-        let at_age = |latest: Duration| Some(Instant::now() + latest.saturating_sub(job.age));
-        (ready_by, end_by) = (at_age(LATEST_READY), at_age(LATEST_END));
-        is_spare = job.failed_pods >= MAX_ATTEMPTS;
     }
     let Some(release) = Release::read(client, namespace).await? else {
         let missing = format!(
@@ -107,20 +107,21 @@ pub(super) async fn run(
         release,
         options,
         writes,
-        ready_by,
+        ready_by: job.map(|job| job.at_age(LATEST_READY)),
         skipped: BTreeSet::new(),
         problems: BTreeSet::new(),
         notes: BTreeSet::new(),
     };
-    if is_spare {
+    if job.is_some_and(|job| job.failed_pods >= MAX_ATTEMPTS) {
         let error =
             CliError::client("the earlier pods of the hook have failed; their logs say why");
         return Err(cleanup.give_up(&error).await);
     }
+    let out_of_time = job.map(|job| sleep_until(job.at_age(LATEST_END)));
     let result = tokio::select! {
         biased;
         () = interrupted => Err(CliError::client("the cleanup was interrupted")),
-        Some(()) = OptionFuture::from(end_by.map(sleep_until)) => {
+        Some(()) = OptionFuture::from(out_of_time) => {
             Err(CliError::client("the cleanup has not ended in the time that Helm waits"))
         }
         result = Box::pin(cleanup.check_and_clean(out)) => result,

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use k8s_openapi::api::batch::v1::Job;
-use kube::api::ObjectMeta;
 use kube::{Client, ResourceExt};
 use neap_client::from_api;
 use neap_client::inventory::typed_api;
 use neap_console::clock::CommandClock;
 use neap_console::error::CliError;
+use tokio::time::Instant;
 
-use super::removal::await_end_of_pods;
+use super::removal::EndingPods;
 
 /// Selects the hook's objects in Neap's namespace. They outlast it, for its log and for a restart of the coordinators.
 pub(super) const SELECTOR: &str = "app.kubernetes.io/name=neap-uninstall";
@@ -20,23 +20,28 @@ const PREDECESSOR_TIMEOUT: Duration = Duration::from_secs(35);
 /// Waits until no pod of the hook is terminating. Such a pod may still start the coordinators again. And while it exists,
 /// as on a lost node, the Job cannot complete, so Helm would not go on after the cleanup.
 pub(super) async fn await_no_predecessor(client: &Client, namespace: &str) -> Result<(), CliError> {
-    let is_terminating = |pod: &ObjectMeta| pod.deletion_timestamp.is_some();
-    let pods = (SELECTOR, "the hook's earlier pod");
-    await_end_of_pods(
-        client,
-        Some(namespace),
-        pods,
-        is_terminating,
-        PREDECESSOR_TIMEOUT,
-    )
-    .await
+    let predecessors = EndingPods {
+        description: "the hook's earlier pod",
+        selector: SELECTOR,
+        only_terminating: true,
+        timeout: PREDECESSOR_TIMEOUT,
+    };
+    predecessors.await_end(client, Some(namespace)).await
 }
 
 /// How far the hook's Job has got.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Progress {
-    pub(super) age: Duration,
+    read_at: Instant,
+    age: Duration,
     pub(super) failed_pods: i32,
+}
+
+impl Progress {
+    /// Returns when the Job reaches this age.
+    pub(super) fn at_age(self, age: Duration) -> Instant {
+        self.read_at + age.saturating_sub(self.age)
+    }
 }
 
 /// Returns the progress of the Job, or `None` if the Job does not mean that Neap is being removed: Argo CD also creates it when
@@ -67,6 +72,7 @@ pub(super) async fn progress_of_uninstall(
     let now = CommandClock::start().started_at;
     let created = job.creation_timestamp().map_or(now, |time| time.0);
     Ok(Some(Progress {
+        read_at: Instant::now(),
         age: now.duration_since(created).try_into().unwrap_or_default(),
         failed_pods: job.status.and_then(|status| status.failed).unwrap_or(0),
     }))

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use futures::future::join_all;
-use kube::api::{DeleteParams, ObjectMeta, Patch, Preconditions};
+use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Client, ResourceExt};
 use neap_client::hpa::full_name;
 use neap_client::inventory::{self, metadata_api, resource};
@@ -34,33 +34,49 @@ pub(super) async fn await_no_coordinator(
     named: Option<&str>,
     timeout: Duration,
 ) -> Result<(), CliError> {
-    let pods = (COORDINATOR_SELECTOR, "the coordinator");
-    await_end_of_pods(client, named, pods, |_| true, timeout).await
+    let coordinators = EndingPods {
+        description: "the coordinator",
+        selector: COORDINATOR_SELECTOR,
+        only_terminating: false,
+        timeout,
+    };
+    coordinators.await_end(client, named).await
 }
 
-/// Waits until no pod that matches `selector` is `awaited`. The error calls such a pod `what`.
-pub(super) async fn await_end_of_pods(
-    client: &Client,
-    namespace: Option<&str>,
-    (selector, what): (&str, &str),
-    awaited: fn(&ObjectMeta) -> bool,
-    timeout: Duration,
-) -> Result<(), CliError> {
-    let pods = metadata_api(client, &resource("v1", "Pod"), namespace);
-    let deadline = Instant::now() + timeout;
-    loop {
-        let running = inventory::list_if_served(&pods, Some(selector)).await?;
-        let Some(pod) = running.iter().find(|pod| awaited(&pod.metadata)) else {
-            return Ok(());
-        };
-        if Instant::now() >= deadline {
-            return Err(CliError::client(format!(
-                "{what} {} is still running after {} s; delete this pod, with --force if its node is gone",
-                full_name(pod),
-                timeout.as_secs()
-            )));
+/// Pods that have to end before the cleanup goes on.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct EndingPods {
+    pub(super) description: &'static str,
+    pub(super) selector: &'static str,
+    pub(super) only_terminating: bool,
+    pub(super) timeout: Duration,
+}
+
+impl EndingPods {
+    pub(super) async fn await_end(
+        self,
+        client: &Client,
+        namespace: Option<&str>,
+    ) -> Result<(), CliError> {
+        let pods = metadata_api(client, &resource("v1", "Pod"), namespace);
+        let deadline = Instant::now() + self.timeout;
+        loop {
+            let mut running = inventory::list_if_served(&pods, Some(self.selector)).await?;
+            running
+                .retain(|pod| !self.only_terminating || pod.metadata.deletion_timestamp.is_some());
+            let Some(pod) = running.first() else {
+                return Ok(());
+            };
+            if Instant::now() >= deadline {
+                return Err(CliError::client(format!(
+                    "{} {} is still running after {} s; delete this pod, with --force if its node is gone",
+                    self.description,
+                    full_name(pod),
+                    self.timeout.as_secs()
+                )));
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }
 
