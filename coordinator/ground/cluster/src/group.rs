@@ -140,7 +140,7 @@ pub enum RequiredAction {
 /// What its groups require of a ScaledObject.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GroupOrder {
-    /// Whether its workload runs.
+    /// What they require of its workload.
     pub required_action: RequiredAction,
     /// Whether that overrules its minimum, by `neap.dev/sleep-all`.
     pub sleeps_all: bool,

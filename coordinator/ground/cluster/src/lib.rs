@@ -5,8 +5,8 @@
 //!
 //! The other interfaces are the [`Scaler`] (reads and writes replicas), the [`StatusWriter`] (writes status and events),
 //! the [`ConfigReader`] (reads Secrets and ConfigMaps), the [`UsageReader`] (reads the metrics APIs) and the
-//! [`BufferWriter`] (requests room for pods). This crate does not contain a Kubernetes client: `neap-kube` implements the
-//! interfaces for an API server, and `neap-local` for a folder of manifests.
+//! [`BufferWriter`] (requests room for pods). This crate does not contain a Kubernetes client: `neap-kube`,
+//! `neap-kube-access` and `neap-control` implement the interfaces for an API server, and `neap-local` for a folder of manifests.
 
 mod api_error;
 mod autoscaler;

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use neap_units::{NodeName, ObjectKey, PodUid};
 use tokio::sync::watch;
 
-use crate::{ObjectWatcher, WatchHandler, includes};
+use crate::{ObjectWatcher, WatchHandler, includes_namespace};
 
 /// Where an EndpointSlice leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl WatchHandler for Handler {
 
     fn list_completed(&mut self, listed: &HashSet<ObjectKey>) {
         let is_kept = |key: &ObjectKey| {
-            listed.contains(key) || !includes(self.namespace.as_deref(), &key.namespace)
+            listed.contains(key) || !includes_namespace(self.namespace.as_deref(), &key.namespace)
         };
         self.slices.send_modify(|all| {
             all.by_name.retain(|key, _| is_kept(key));

@@ -10,7 +10,7 @@ use neap_units::ObjectKey;
 use neap_units::clock::BootTime;
 
 use crate::{
-    ObjectWatcher, Watch, WatchError, WatchHandler, dynamic_api, includes, is_unwatchable,
+    ObjectWatcher, Watch, WatchError, WatchHandler, dynamic_api, includes_namespace, is_unwatchable,
 };
 
 /// What to watch.
@@ -91,7 +91,7 @@ impl WatchHandler for Handler<'_> {
     fn list_completed(&mut self, listed: &HashSet<ObjectKey>) {
         (self.observe)(Observed::Listed(&|key| {
             listed.contains(key)
-                || !includes(self.what.namespace.as_deref(), &key.namespace)
+                || !includes_namespace(self.what.namespace.as_deref(), &key.namespace)
                 || self.what.name.is_some_and(|name| name != &*key.name)
         }));
         self.succeeded();

@@ -34,7 +34,7 @@ pub use node_labels::NodeLabels;
 pub use object_page::{ObjectPage, UndecodableObject};
 pub use patch_params::patch_params;
 pub use reader::KubeReader;
-pub use scope::{NamespacedApis, Scope, dynamic_api, includes};
+pub use scope::{NamespacedApis, Scope, dynamic_api, includes_namespace};
 pub use stateful_set::{
     BootstrapPods, Claimant, CoordinatorPod, RECOVER_ANNOTATION, StatefulSetClient,
     StatefulSetError, StatefulSetState,

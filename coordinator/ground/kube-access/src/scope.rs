@@ -73,7 +73,7 @@ where
 }
 
 /// Returns whether a watch of `watched` includes objects in `namespace`.
-pub fn includes(watched: Option<&str>, namespace: &str) -> bool {
+pub fn includes_namespace(watched: Option<&str>, namespace: &str) -> bool {
     watched.is_none_or(|watched| watched == namespace)
 }
 
@@ -88,6 +88,10 @@ mod tests {
         assert_eq!(two.namespaces(), [Some("a".into()), Some("b".into())]);
         assert_eq!(two.with("a"), two);
         assert_eq!(Scope::Cluster.with("a"), Scope::Cluster);
-        assert!(includes(None, "x") && includes(Some("x"), "x") && !includes(Some("x"), "y"));
+        assert!(
+            includes_namespace(None, "x")
+                && includes_namespace(Some("x"), "x")
+                && !includes_namespace(Some("x"), "y")
+        );
     }
 }

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::{NamespacedApis, Scope, Watch, WatchHandler, includes, run_watch};
+use crate::{NamespacedApis, Scope, Watch, WatchHandler, includes_namespace, run_watch};
 
 /// All objects of a kind. The keys of cluster-scoped ones have an empty namespace.
 pub type WatchedObjects<K> = BTreeMap<ObjectKey, Arc<Watched<K>>>;
@@ -163,7 +163,7 @@ impl<K: WatchedKind> WatchHandler for Handler<K> {
 
     fn list_completed(&mut self, listed: &HashSet<ObjectKey>) {
         let is_kept = |key: &ObjectKey| {
-            listed.contains(key) || !includes(self.namespace.as_deref(), &key.namespace)
+            listed.contains(key) || !includes_namespace(self.namespace.as_deref(), &key.namespace)
         };
         self.objects
             .send_modify(|all| all.retain(|key, _| is_kept(key)));

@@ -13,10 +13,6 @@ const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
 const SYNC_PERIOD: Duration = Duration::from_secs(15);
 
-fn print_result(line: &str) {
-    println!("observed: {line}");
-}
-
 fn seconds(from: Timestamp, to: Timestamp) -> f64 {
     to.duration_since(from).as_secs_f64()
 }
@@ -103,21 +99,21 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
     );
     let mut counts = vec![1];
     counts.extend(writes.iter().filter(|w| w.at <= end).map(|w| w.replicas));
-    print_result(&format!(
-        "{name}: first PATCH {:.2} s after the start of the load, replicas {counts:?}, {} answered, {} failed",
+    println!(
+        "observed: {name}: first PATCH {:.2} s after the start of the load, replicas {counts:?}, {} answered, {} failed",
         seconds(load.began, first.at),
         load.answered,
         load.failed
-    ));
+    );
     if rule == QueueRule::Backlog {
         let exceeded_at = load
             .crossing(2 * SECOND, 1.0, limit * 1.1)
             .context("the backlog never exceeded its target")?;
         let latency = seconds(exceeded_at, first.at);
-        print_result(&format!(
-            "{name}: PATCH {:.0} ms after the windowed backlog exceeded its target",
+        println!(
+            "observed: {name}: PATCH {:.0} ms after the windowed backlog exceeded its target",
             latency * 1000.0
-        ));
+        );
         ensure!(
             latency <= 1.0,
             "PATCH {latency:.2} s after the windowed backlog exceeded its target"
@@ -134,10 +130,10 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
         let explained = bed.explain(&ns, "prefork").await?;
         for change in explained["changes"].as_array().into_iter().flatten().rev() {
             let why = &change["evaluation"]["why"];
-            print_result(&format!(
-                "{name}: {} replicas at {} for {}",
+            println!(
+                "observed: {name}: {} replicas at {} for {}",
                 why["desired"], change["at"], why["queues"][0]
-            ));
+            );
         }
         // The threshold applies until the rate of a pod is known. Its first step may add four pods.
         ensure!(
@@ -159,9 +155,7 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
     // The backlog must end below its target: the pods can process or queue all requests that are in flight at the end.
     let last = load.outstanding.last().map_or(0, |(_, n)| *n);
     let pods = *counts.last().unwrap_or(&1);
-    print_result(&format!(
-        "{name}: {last} requests in flight on {pods} pods at the end of the load"
-    ));
+    println!("observed: {name}: {last} requests in flight on {pods} pods at the end of the load");
     ensure!(
         last as f64 <= pods as f64 * (limit + 1.0),
         "{last} requests in flight on {pods} pods"
@@ -180,10 +174,10 @@ async fn accept_queue(rule: QueueRule) -> Result<()> {
         .await?;
     bed.await_replicas("Deployment", &ns, "prefork", 2 * MINUTE, |n| n == 1)
         .await?;
-    print_result(&format!(
-        "{name}: back at the minimum {:.1} s after the window was shortened to 20 s",
+    println!(
+        "observed: {name}: back at the minimum {:.1} s after the window was shortened to 20 s",
         seconds(shortened_at, Timestamp::now())
-    ));
+    );
     bed.drop_namespace(&ns).await;
     Ok(())
 }
@@ -247,10 +241,10 @@ async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
     let began = Timestamp::now();
     bed.await_replicas("Deployment", ns, "burner", 90 * SECOND, |n| n == 3)
         .await?;
-    print_result(&format!(
-        "cpu: 3 replicas {:.1} s after the start of the load",
+    println!(
+        "observed: cpu: 3 replicas {:.1} s after the start of the load",
         seconds(began, Timestamp::now())
-    ));
+    );
     let so = bed
         .objects("keda.sh/v1alpha1", "ScaledObject", ns)?
         .get("burner")
@@ -263,7 +257,7 @@ async fn cpu_utilization_gives_the_replicas_of_the_hpa_formula() -> Result<()> {
     load.await??;
     let writes = bed.audit.scale_writes(ns, "burner", began)?;
     let counts: Vec<i64> = writes.iter().map(|w| w.replicas).collect();
-    print_result(&format!("cpu: replicas {counts:?} under the load"));
+    println!("observed: cpu: replicas {counts:?} under the load");
     ensure!(
         counts.iter().all(|n| *n <= 3),
         "more replicas than the formula gives: {counts:?}"
@@ -306,16 +300,14 @@ async fn a_cron_window_scales_from_zero_and_back() -> Result<()> {
     bed.await_replicas("Deployment", ns, "tide", 3 * MINUTE, |n| n == 3)
         .await?;
     let late = Timestamp::now().as_second() - window_start;
-    print_result(&format!(
-        "cron: three replicas {late} s after the start of the window"
-    ));
+    println!("observed: cron: three replicas {late} s after the start of the window");
     ensure!(late >= 0, "scaled before the start of the window: {late} s");
     bed.await_replicas("Deployment", ns, "tide", 3 * MINUTE, |n| n == 0)
         .await?;
-    print_result(&format!(
-        "cron: no replicas {} s after the end of the window",
+    println!(
+        "observed: cron: no replicas {} s after the end of the window",
         Timestamp::now().as_second() - window_start - 60
-    ));
+    );
     bed.drop_namespace(ns).await;
     Ok(())
 }
@@ -394,10 +386,10 @@ async fn the_number_of_other_pods_scales_three_kinds() -> Result<()> {
     bed.await_replicas("StatefulSet", ns, "statefulset", 30 * SECOND, |n| n == 2)
         .await?;
     bed.await_fleet(ns, "fleet", 30 * SECOND, 2).await?;
-    print_result(&format!(
-        "kubernetes-workload: 0 -> 2 replicas on three kinds within {:.1} s",
+    println!(
+        "observed: kubernetes-workload: 0 -> 2 replicas on three kinds within {:.1} s",
         seconds(began, Timestamp::now())
-    ));
+    );
     let down = Timestamp::now();
     bed.apply(ns, &batch(0)).await?;
     bed.await_replicas("Deployment", ns, "deployment", MINUTE, |n| n == 0)
@@ -405,10 +397,10 @@ async fn the_number_of_other_pods_scales_three_kinds() -> Result<()> {
     bed.await_replicas("StatefulSet", ns, "statefulset", MINUTE, |n| n == 0)
         .await?;
     bed.await_fleet(ns, "fleet", MINUTE, 0).await?;
-    print_result(&format!(
-        "kubernetes-workload: 2 -> 0 replicas within {:.1} s, cooldown 3 s",
+    println!(
+        "observed: kubernetes-workload: 2 -> 0 replicas within {:.1} s, cooldown 3 s",
         seconds(down, Timestamp::now())
-    ));
+    );
     bed.drop_namespace(ns).await;
     Ok(())
 }
@@ -438,7 +430,7 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
         .await?;
     bed.await_replicas("Deployment", ns, "app", 30 * SECOND, |n| n == 4)
         .await?;
-    print_result("two triggers: the higher recommendation, 4, was used");
+    println!("observed: two triggers: the higher recommendation, 4, was used");
     // The pods of a head start would stay for a while in any case.
     bed.await_sync(ns, "app", 4).await?;
     // With one failing trigger, fewer pods no longer scale the target down ...
@@ -458,7 +450,7 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     .into_iter()
     .find(|(r, _)| r == "KEDAScalerFailed")
     .context("no event about the failing trigger")?;
-    print_result(&format!("two triggers: {reason}: {message}"));
+    println!("observed: two triggers: {reason}: {message}");
     let since = Timestamp::now();
     bed.apply(ns, &batch(2)).await?;
     // Pods count until they have ended, which takes a while on a busy node.
@@ -484,7 +476,7 @@ async fn a_failing_trigger_prevents_only_scaling_down() -> Result<()> {
     bed.apply(ns, &batch(6)).await?;
     bed.await_replicas("Deployment", ns, "app", 30 * SECOND, |n| n == 6)
         .await?;
-    print_result("two triggers: with one failing, stayed at 4 and was still scaled up to 6");
+    println!("observed: two triggers: with one failing, stayed at 4 and was still scaled up to 6");
     bed.drop_namespace(ns).await;
     Ok(())
 }
@@ -562,9 +554,7 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
     })
     .await?;
     let outage = seconds(killed, Timestamp::now());
-    print_result(&format!(
-        "kill: the coordinator responds again after {outage:.1} s"
-    ));
+    println!("observed: kill: the coordinator responds again after {outage:.1} s");
     ensure!(
         bed.replicas("Deployment", ns, "app").await? == 4,
         "scaled down inside the window"
@@ -578,10 +568,10 @@ async fn zz_a_stabilisation_window_survives_a_killed_coordinator() -> Result<()>
         .next()
         .context("no write")?;
     let elapsed = seconds(synced_at, write.at);
-    print_result(&format!(
-        "kill: scaled down {elapsed:.1} s after the last sync with the load, window {window} s, killed at {:.1} s",
+    println!(
+        "observed: kill: scaled down {elapsed:.1} s after the last sync with the load, window {window} s, killed at {:.1} s",
         seconds(synced_at, killed)
-    ));
+    );
     ensure!(
         elapsed >= window as f64 - 1.0,
         "the window ended too early, after {elapsed:.1} s"

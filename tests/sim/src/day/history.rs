@@ -267,7 +267,8 @@ impl Judge {
         let mut groups = environment.groups_of(id);
         let is_wanted = groups.any(|group| environment.front(group).replicas > 0);
         let history = &mut self.workloads[id];
-        // The timeout also ends the wait for a member that no leader could start. In a calm time, that one is stranded.
+        // The timeout also ends the wait for a member that no leader could start. Without a fault, `find_stranded` reports
+        // that member first.
         let is_unstarted = is_wanted && history.is_awaited && workload.replicas == 0;
         let since = is_unstarted.then(|| history.unstarted_since.unwrap_or(now));
         history.unstarted_since = since;

@@ -151,9 +151,7 @@ impl Judge {
                 continue;
             }
             // A group whose last member is deleted is not in effect, so its front end has only its own cooldown.
-            let is_member = |other: WorkloadId| {
-                environment.workloads[other].exists && !environment.is_front(other)
-            };
+            let is_member = |other: WorkloadId| !environment.is_front(other);
             if !environment.workloads_of(group).any(is_member) {
                 continue;
             }
