@@ -21,3 +21,11 @@ jobs:
     with:
       list: --stale
       run: .ci/run
+
+  # The jobs of the stale suites differ in each run, and a skipped job counts as passed. So this is the check to require.
+  passed:
+    needs: [ci, stale]
+    if: always()
+    runs-on: ubuntu-24.04
+    steps:
+      - run: test "${{ needs.ci.result }} ${{ needs.stale.result }}" = "success success"

@@ -29,6 +29,7 @@ jobs:
         run: |
           rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
           suites=$(tests/run "$LIST" | jq -cnR '[inputs]')
+          [ "$suites" != '[]' ] || [ "$LIST" = --stale ]
           echo "suites=$suites" >>"$GITHUB_OUTPUT"
 
   suite:
