@@ -32,11 +32,12 @@ with_nextest() {
   log=$(mktemp) && at_exit "rm -f '$log'"
   # Most tests wait for something most of the time.
   export NEXTEST_TEST_THREADS=${NEXTEST_TEST_THREADS:-$((3 * $(nproc)))}
-  # At a deadline, the rest of the pipe has to outlive cargo-nextest, which then names the tests that were running.
-  "${around_nextest[@]}" cargo nextest run --color never --no-output-indent --cargo-quiet "$@" 2>&1 |
+  # At a deadline, this script and the rest of the pipe have to outlive cargo-nextest, which then names the running tests.
+  trap 'exit 143' TERM
+  "${around_nextest[@]}" cargo nextest run --retries 0 --color never --no-output-indent --cargo-quiet "$@" 2>&1 |
     (trap '' TERM && tee "$log" | sed -uE "$shown_passes")
   status=${PIPESTATUS[0]}
-  read -r ran ok < <(sed -En 's/^ *Summary \[.*\] ([0-9]+) tests? run: ([0-9]+) passed.*/\1 \2/p' "$log") ||
+  read -r ran ok < <(sed -En 's/^ *Summary \[.*\] ([0-9]+) tests? run: ([0-9]+) passed.*/\1 \2/p' "$log" | tail -n 1) ||
     give_up "cargo-nextest runs all tests"
   passed=$((passed + ok)) failed=$((failed + ran - ok))
   [ "$status" -eq 0 ] || [ "$ran" -gt "$ok" ] || give_up "cargo-nextest finds a test, and succeeds"

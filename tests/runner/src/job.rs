@@ -24,6 +24,8 @@ pub(crate) struct Job<'a> {
     pub(crate) suite: &'a Suite,
     /// The user's extra arguments, which are appended to the suite's command.
     pub(crate) arguments: Vec<String>,
+    /// The user has asked for this very suite, so it is a failure if it cannot run.
+    pub(crate) is_named: bool,
 }
 
 /// What all jobs of a run have in common.
@@ -32,8 +34,6 @@ pub(crate) struct Settings<'a> {
     variables: Vec<(&'static str, String)>,
     /// A skip is a failure, unless the table allows it.
     is_strict: bool,
-    /// A suite that cannot run is a failure, because the user has asked for it.
-    is_named: bool,
     is_filtered: bool,
 }
 
@@ -50,7 +50,6 @@ impl<'a> Settings<'a> {
             folder,
             variables,
             is_strict: run.is_ci || env::var_os("CI").is_some_and(|value| !value.is_empty()),
-            is_named: run.scope == Scope::Named,
             is_filtered: run.test.is_some(),
         }
     }
@@ -110,7 +109,7 @@ impl Job<'_> {
         if settings.is_strict {
             outcome.fail_skips_except(&self.suite.may_skip);
         }
-        outcome.fail_if_empty(settings.is_named);
+        outcome.fail_if_empty(self.is_named && !is_whole);
         match hash {
             Some(hash) if outcome.failed == 0 && outcome.passed > 0 && is_whole => {
                 passes::record(self.suite, hash, attempt.spent)?;

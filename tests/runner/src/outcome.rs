@@ -178,7 +178,7 @@ fn nextest_status(line: &str) -> Option<(&str, &str)> {
 fn failure_name(line: &str) -> Option<&str> {
     match nextest_status(line) {
         Some((status, name)) => {
-            let has_failed = ["FAIL", "TIMEOUT", "SIG", "ABORT"]
+            let has_failed = ["FAIL", "XFAIL", "TIMEOUT", "SIG", "ABORT"]
                 .iter()
                 .any(|word| status.starts_with(word));
             has_failed.then_some(name)

@@ -109,7 +109,6 @@ fn git<'a>(arguments: impl IntoIterator<Item = &'a str>, input: &str) -> Result<
         git.wait_with_output()
     })?;
     let errors = String::from_utf8_lossy(&output.stderr);
-    let first_error = errors.lines().next().unwrap_or_default();
-    ensure!(output.status.success(), "{first_error}");
+    ensure!(output.status.success(), "{}", errors.trim());
     Ok(String::from_utf8(output.stdout)?)
 }

@@ -70,6 +70,7 @@ fn whole<'a>(suites: impl IntoIterator<Item = &'a Suite>) -> Vec<Job<'a>> {
     let job = |suite| Job {
         suite,
         arguments: Vec::new(),
+        is_named: false,
     };
     suites.into_iter().map(job).collect()
 }
@@ -151,9 +152,11 @@ fn jobs_of_family<'a>(family: &[&'a Suite], words: &[&str]) -> Result<Vec<Job<'a
             names.join(", ")
         );
     }
+    let is_named = selected.len() == 1 || !selectors.is_empty();
     let job = |suite| Job {
         suite,
         arguments: arguments.iter().map(|&word| word.to_owned()).collect(),
+        is_named,
     };
     Ok(selected.into_iter().map(job).collect())
 }

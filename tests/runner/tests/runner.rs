@@ -137,8 +137,9 @@ const HANG: &str =
 
 #[test]
 fn a_suite_that_hangs_is_stopped_at_its_deadline_and_the_next_one_runs() {
-    let script =
-        "at_exit 'echo cleaned >>events'; sleep 600 & echo $! >id; echo 'waiting for Redis'; wait";
+    // With -m, its child has a process group of its own, as a test has under cargo-nextest.
+    let script = "at_exit 'echo cleaned >>events'; set -m; sleep 600 & set +m
+        echo $! >id; echo 'waiting for Redis'; wait";
     let checkout = Checkout::with(&[
         ("hangs", "tier = 'gate'\ndeadline = 0.1", script),
         ("next", "tier = 'gate'\nafter = ['hangs']", NOTE),
@@ -288,6 +289,20 @@ fn a_missing_need_is_a_skip_which_fails_in_ci_and_when_the_suite_is_named() {
     run.ends_with(1, "1 passed, 1 failed, 1 skipped")
         .says(&format!("gate: CI may not skip {reason}"));
     assert!(checkout.events().is_empty());
+}
+
+#[test]
+fn the_name_of_a_long_suite_skips_its_part_that_lacks_a_peer() {
+    let long = "tier = 'changed'\npaths = ['tests/bed']";
+    let with_peer = format!("{long}\nneeds = ['NEAP_NO_SUCH_PEER']");
+    let checkout = Checkout::with(&[
+        ("long --own", long, NOTE),
+        ("long --peer", &with_peer, NOTE),
+    ]);
+    let whole = checkout.run("long");
+    whole.ends_with(0, "1 passed, 0 failed, 1 skipped");
+    let part = checkout.run("long --peer");
+    part.ends_with(1, "0 passed, 1 failed, 1 skipped");
 }
 
 #[test]
