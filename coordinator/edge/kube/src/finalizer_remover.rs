@@ -16,7 +16,7 @@ use neap_api::keys::FINALIZER;
 use neap_api::{ClusterTriggerAuthentication, ScaledJob, TriggerAuthentication};
 use neap_cluster::ApiError;
 use neap_control::{ApiClient, Control, Controller, Key, Next, Queue};
-use neap_kube_access::{ObjectWatcher, WatchHandler, dynamic_api, includes};
+use neap_kube_access::{ObjectWatcher, WatchHandler, dynamic_api, includes_namespace};
 use neap_limits::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -224,7 +224,9 @@ impl WatchHandler for DeletionHandler {
     fn list_completed(&mut self, listed: &HashSet<String>) {
         let (definition, watched) = (definition_of(&self.kind), self.namespace.as_deref());
         self.deleted.paths.lock().retain(|collection, paths| {
-            if collection.definition == definition && includes(watched, &collection.namespace) {
+            if collection.definition == definition
+                && includes_namespace(watched, &collection.namespace)
+            {
                 paths.retain(|path| listed.contains(path));
             }
             !paths.is_empty()

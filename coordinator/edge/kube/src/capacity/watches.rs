@@ -11,7 +11,7 @@ use kube::core::DeserializeGuard;
 use neap_api::CapacityPolicy;
 use neap_cluster::partial::{PartialNode, node_info};
 use neap_cluster::{CapacityObjects, ClusterCache};
-use neap_kube_access::{Scope, Watch, WatchHandler, includes, run_watch};
+use neap_kube_access::{Scope, Watch, WatchHandler, includes_namespace, run_watch};
 use neap_units::clock::Clock;
 use neap_units::{NodeName, ObjectKey};
 use tokio_util::sync::CancellationToken;
@@ -129,7 +129,7 @@ impl WatchHandler for PolicyHandler {
     fn list_completed(&mut self, listed: &HashSet<ObjectKey>) {
         let watched = self.namespace.as_deref();
         self.objects
-            .retain_policies(listed, |namespace| includes(watched, namespace));
+            .retain_policies(listed, |namespace| includes_namespace(watched, namespace));
         if !std::mem::replace(&mut self.is_listed, true) {
             self.objects.record_first_list();
         }

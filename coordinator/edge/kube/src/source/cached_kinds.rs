@@ -9,7 +9,7 @@ use kube::core::DeserializeGuard;
 use neap_api::{ClusterTriggerAuthentication, ScaledObject, TriggerAuthentication};
 use neap_cluster::partial::{PartialHpa, PartialPod, PodConverter, hpa_info};
 use neap_cluster::{ClusterCache, ObjectKind};
-use neap_kube_access::{WatchError, WatchHandler, includes};
+use neap_kube_access::{WatchError, WatchHandler, includes_namespace};
 use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 use neap_units::{ObjectKey, PodUid};
@@ -103,7 +103,7 @@ impl<K: CachedKind> WatchHandler for CacheWriter<K> {
     }
 
     fn list_completed(&mut self, listed: &HashSet<K::Key>) {
-        let in_scope = |namespace: &str| includes(self.namespace.as_deref(), namespace);
+        let in_scope = |namespace: &str| includes_namespace(self.namespace.as_deref(), namespace);
         K::retain(&self.cache, listed, &in_scope);
         self.progress.list_completed();
     }

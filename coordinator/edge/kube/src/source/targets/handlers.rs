@@ -9,7 +9,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use neap_cluster::partial::{ManagedFields, PartialWorkload, last_writer, workload_info};
 use neap_cluster::{ClusterCache, Moment, TargetId, TargetInfo, TargetState};
-use neap_kube_access::{WatchError, WatchHandler, includes, is_forbidden, is_unwatchable};
+use neap_kube_access::{
+    WatchError, WatchHandler, includes_namespace, is_forbidden, is_unwatchable,
+};
 use neap_tasks::isolate;
 use neap_units::clock::BootTime;
 
@@ -117,7 +119,7 @@ impl<K: TargetObject> WatchHandler for TargetWatch<K> {
             .targets
             .lock()
             .keys()
-            .filter(|(namespace, _)| includes(self.namespace.as_deref(), namespace))
+            .filter(|(namespace, _)| includes_namespace(self.namespace.as_deref(), namespace))
             .filter(|object| !listed.contains(*object))
             .cloned()
             .collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kube::core::ApiResource;
 use neap_cluster::{ScaleResource, TargetId, TargetProblem};
-use neap_kube_access::includes;
+use neap_kube_access::includes_namespace;
 use neap_limits::FairQueue;
 use neap_units::TargetRef;
 use parking_lot::Mutex;
@@ -171,7 +171,7 @@ impl TargetResource {
         let unwatched = self.unwatched.lock();
         unwatched
             .iter()
-            .any(|scope| includes(scope.as_deref(), namespace))
+            .any(|scope| includes_namespace(scope.as_deref(), namespace))
     }
 
     /// Returns whether objects of this resource contain their scale.
