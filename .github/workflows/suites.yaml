@@ -29,6 +29,7 @@ jobs:
         run: |
           rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
           suites=$(tests/run "$LIST" | jq -cnR '[inputs]')
+          # Only the list of stale suites may be empty. Otherwise a release would pass without its tests.
           [ "$suites" != '[]' ] || [ "$LIST" = --stale ]
           echo "suites=$suites" >>"$GITHUB_OUTPUT"
 

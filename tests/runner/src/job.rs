@@ -109,6 +109,7 @@ impl Job<'_> {
         if settings.is_strict {
             outcome.fail_skips_except(&self.suite.may_skip);
         }
+        // Even a named suite may be skipped if the table allows it.
         outcome.fail_if_empty(self.is_named && !is_whole);
         match hash {
             Some(hash) if outcome.failed == 0 && outcome.passed > 0 && is_whole => {
